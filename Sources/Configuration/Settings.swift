@@ -240,6 +240,14 @@ package struct Settings: Sendable {
         default: false,
         documentation:
             "Whether a replica that may lack committed records may lead if no other is left.")
+    package let eligibleLeaderWait = Setting(
+        cluster: "eligible.leader.wait.ms", node: "eligible.leader.wait.ms",
+        .milliseconds(0...604_800_000), default: .seconds(20),
+        documentation:
+            "After a crash of all replicas that could lead a partition, how long the first that returns waits "
+            + "for others to compare its log with: its disk may have been restored to an earlier state. "
+            + "A broker that is starting is waited for a minute at least."
+    )
     package let leaderRebalance = Setting(
         cluster: "auto.leader.rebalance.enable", node: "auto.leader.rebalance.enable", .flag,
         default: true,

@@ -50,6 +50,6 @@ package struct Election: Equatable, Sendable {
     package var leaderEpoch: LeaderEpoch
     package var kind: Kind
     package var reason: ElectionReason
-    /// Of an unclean election.
-    package var choice: UncleanChoice?
+    /// Of an election in which logs were compared.
+    package var choice: LeaderChoice?
 }

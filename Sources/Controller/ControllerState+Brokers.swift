@@ -20,6 +20,8 @@ package struct RegistrationRequest: Equatable, Sendable {
     package var missingDirectories: Int
     /// The epoch under which it last stopped cleanly; `none` without proof.
     package var previousEpoch: BrokerEpoch
+    /// Whether one of its directories is as an earlier stop than that one has left it.
+    package var isDirectoryBehind = false
     /// The flush policy of topics that have none; `nil` for a release that does not say.
     package var flushPolicy: FlushPolicy?
     /// Levels of the metadata records that its release understands, the highest and the lowest.
@@ -129,6 +131,8 @@ extension ControllerState {
         // Trust is a replica's: what was on the other directories is as good as before.
         let reportsLostLogs =
             request.flushPolicy != nil && image.featureLevel >= MetadataFeatures.lostDirectories
+        let comparesLogs =
+            image.featureLevel >= MetadataFeatures.unprovenReplicas && eligibleLeaderWait > .zero
         let levels = request.minFeatureLevel...request.maxFeatureLevel
         var reply = RegistrationReply(epoch: .none)
         reply.hasLostDirectories = reportsLostLogs && !standing.lost.isEmpty
@@ -163,7 +167,9 @@ extension ControllerState {
                         && flushPolicyChanges.isSettled(topic: topic, at: now)
                 } ?? false)
             switch trust {
-            case .whole: break
+            case .whole:
+                let isProven = stoppedCleanly && !wasOffline && !request.isDirectoryBehind
+                if comparesLogs, !isProven { update.unproven = request.broker }
             case .mayLackNewest where update.state.isOnlyCandidate(request.broker):
                 // Nobody else could be better.
                 reply.lastCandidateOf += 1

@@ -171,15 +171,15 @@ extension ControllerState {
         let live = state.replicas.filter {
             draft.image.isActive($0) && !state.offlineReplicas.contains($0)
         }
-        let winner = UncleanElections.best(
-            of: state.replicas, live: Set(live), ends: ends, isOverdue: true)
-        guard let winner else {
+        let winner = LogComparisons.best(of: state.replicas, live: Set(live), ends: ends)
+        guard var winner else {
             throw Failure(
                 .eligibleLeadersNotAvailable,
                 "none of its replicas can be used; start one of the brokers "
                     + state.replicas.map(String.init).joined(separator: ", "))
         }
-        draft.settle(id) { $0.uncleanChoice = winner }
+        winner.isOverdue = winner.unheard.contains(where: state.eligibleLeaderReplicas.contains)
+        draft.settle(id) { $0.choice = winner }
     }
 }
 

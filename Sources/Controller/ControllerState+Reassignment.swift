@@ -109,7 +109,10 @@ extension ControllerState {
         guard abandoned.contains(where: { (state.isr + state.eligibleLeaderReplicas).contains($0) })
         else { return }
         let isr = state.isr.filter { !abandoned.contains($0) }
-        let eligible = state.eligibleLeaderReplicas.filter { !abandoned.contains($0) }
+        // An unproven replica may need one of those that would go, to compare its log with.
+        let eligible = state.eligibleLeaderReplicas.filter {
+            !abandoned.contains($0) && !state.unprovenReplicas.contains($0)
+        }
         let minimum = image.minInSyncReplicas(
             topic: wish.partition.topic, replicas: state.settledReplicas.count)
         guard isr.count >= min(minimum, state.isr.count), !isr.isEmpty || !eligible.isEmpty else {

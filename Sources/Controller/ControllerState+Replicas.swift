@@ -90,7 +90,7 @@ extension ControllerState {
             let error = Self.take(replica, of: report.broker, in: &draft, noting: &reply)
             reply.errors.append(error)
             guard error == nil, let end = replica.logEnd else { continue }
-            uncleanElections.note(end, of: report.broker, epoch: report.epoch, for: replica.id)
+            logComparisons.note(end, of: report.broker, epoch: report.epoch, for: replica.id)
         }
         return draft.result(reply)
     }

@@ -30,7 +30,7 @@ package struct ControllerState: Sendable {
     package private(set) var image: MetadataImage
     var sessions: [NodeID: Session] = [:]
     var flushPolicyChanges = FlushPolicyChanges()
-    var uncleanElections = UncleanElections()
+    var logComparisons = LogComparisons()
     /// When leaderships were last given back to preferred replicas.
     var balancedAt: MonotonicTime
     package internal(set) var balance: LoadBalance

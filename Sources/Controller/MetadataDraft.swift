@@ -88,7 +88,7 @@ struct MetadataDraft {
                 Election(
                     topic: name, partition: id.partition, leader: new.leader,
                     leaderEpoch: new.leaderEpoch, kind: kind, reason: reason,
-                    choice: kind == .unclean ? update.uncleanChoice : nil))
+                    choice: new.leader == update.choice?.leader ? update.choice : nil))
         }
     }
 

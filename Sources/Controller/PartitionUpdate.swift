@@ -8,7 +8,8 @@ internal import Metadata
 ///   size, so it holds all that ever was.
 /// - The ELR is empty again as soon as the ISR has that size.
 /// - A leader comes from the ISR, or from the ELR when the ISR is empty: the first in the order of
-///   `replicas`. From anywhere else it comes only as `UncleanElections` has chosen it.
+///   `replicas`. From anywhere else it comes only as `LogComparisons` has chosen it, and so does an unproven
+///   replica of the ELR, unless there is nobody to compare it with.
 /// - A replica that its broker can't use counts like one whose broker is fenced: it leaves the ISR, and
 ///   is elected by no rule.
 /// - A reassignment adds replicas first. Those that are to go stay, and one of them leads, until all that are to
@@ -23,6 +24,8 @@ struct PartitionUpdate {
     var proposedISR: [NodeID]?
     /// A replica that came back without proof that it still has all it had, or has nothing any more.
     var distrusted: NodeID?
+    /// A replica that came back with all that it had, unless its disk was put back into an earlier state.
+    var unproven: NodeID?
     /// Replicas that their brokers can't use.
     var offlineReplicas: [NodeID]
     /// One of these that is known to lack committed records.
@@ -34,8 +37,8 @@ struct PartitionUpdate {
     var full: NodeID?
     /// Whether the metadata's level can write down which replicas are offline.
     var recordsOfflineReplicas = true
-    /// Leads if nobody else can, although it may lack committed records.
-    var uncleanChoice: UncleanChoice?
+    /// Leads if nobody else can, although it may lack committed records unless it is in the ELR.
+    var choice: LeaderChoice?
     /// Whether a replica that was not asked may have more than those in sync: then the log of none is given up.
     var mayLeaderLackRecords = false
     /// Let the preferred replica lead if it is in the ISR.
@@ -64,6 +67,7 @@ struct PartitionUpdate {
         if let full,
             (state.isr + state.eligibleLeaderReplicas).contains(where: {
                 $0 != full && isActive($0) && !offlineReplicas.contains($0)
+                    && !state.unprovenReplicas.contains($0)
             })
         {
             unusable.append(full)
@@ -90,6 +94,12 @@ struct PartitionUpdate {
         }
         var isAnyTaken = state.replicas.contains { !plan.replicas.contains($0) }
 
+        func isElectable(_ replica: NodeID) -> Bool {
+            guard canServe(replica) else { return false }
+            return eligible.count == 1 || replica == choice?.leader
+                || !state.unprovenReplicas.contains(replica)
+        }
+
         var leader = state.leader
         var election: Election.Kind?
         // Whoever writes has to look for a new leader epoch anyway when a replica is taken away.
@@ -103,12 +113,12 @@ struct PartitionUpdate {
         } else if let next = isr.first {
             leader = next
             election = .fromISR
-        } else if let next = eligible.first(where: canServe) {
+        } else if let next = eligible.first(where: isElectable) {
             leader = next
             isr = [next]
             eligible.removeAll { $0 == next }
             election = .fromELR
-        } else if let next = uncleanChoice?.leader, canServe(next) {
+        } else if let next = choice?.leader, canServe(next) {
             leader = next
             isr = [next]
             // The others may hold more than the new leader, so they must not succeed it as equals.
@@ -131,6 +141,9 @@ struct PartitionUpdate {
         // the leader that no earlier proposal can still be accepted.
         if isr != state.isr || proposedISR != nil { change.isr = isr }
         if eligible != state.eligibleLeaderReplicas { change.eligibleLeaderReplicas = eligible }
+        if let unproven, eligible.contains(unproven), !state.unprovenReplicas.contains(unproven) {
+            change.unprovenReplica = unproven
+        }
         let offline = plan.replicas.filter(unusable.contains)
         if recordsOfflineReplicas, offline != state.offlineReplicas {
             change.offlineReplicas = offline

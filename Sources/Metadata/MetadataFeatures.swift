@@ -15,7 +15,8 @@ package enum MetadataFeatures {
     ///   a broker has lost.
     /// - 5: partitions that are reassigned, why each leader was elected, several listeners of a broker, users,
     ///   access rules and quotas, transactions and share groups.
-    package static let supported: ClosedRange<Int32> = 1...5
+    /// - 6: eligible leader replicas whose brokers have started without proof of a clean stop.
+    package static let supported: ClosedRange<Int32> = 1...6
 
     /// From this level on registrations say which levels their broker supports.
     package static let registrationLevels: Int32 = 2
@@ -45,6 +46,8 @@ package enum MetadataFeatures {
     package static let transactions: Int32 = 5
     /// From this level on every broker can coordinate share groups.
     package static let shareGroups: Int32 = 5
+    /// From this level on partitions say which of their eligible replicas have to compare their logs before one leads.
+    package static let unprovenReplicas: Int32 = 6
 
     /// Every feature there is.
     package static let names = [metadataVersion]

@@ -117,6 +117,9 @@ extension MetadataImage {
         new.replicas = change.replicas ?? old.replicas
         new.isr = change.isr ?? old.isr
         new.eligibleLeaderReplicas = change.eligibleLeaderReplicas ?? old.eligibleLeaderReplicas
+        new.unprovenReplicas = new.eligibleLeaderReplicas.filter {
+            $0 == change.unprovenReplica || old.unprovenReplicas.contains($0)
+        }
         new.offlineReplicas = change.offlineReplicas ?? old.offlineReplicas
         if let target = change.targetReplicas {
             new.targetReplicas = target

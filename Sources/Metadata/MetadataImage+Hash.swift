@@ -85,6 +85,7 @@ extension TopicImage {
                     for broker in brokers { hasher.combine(broker.rawValue) }
                 }
                 for broker in state.offlineReplicas { hasher.combine(broker.rawValue) }
+                for broker in state.unprovenReplicas { hasher.combine(~broker.rawValue) }
                 // Left out where there is none, as releases do that know nothing of it.
                 if state.isBeingReassigned {
                     hasher.combine(UInt64(state.targetReplicas.count))

@@ -24,11 +24,11 @@ extension MetadataRecord {
             return frame + 18 + size(id.partition) + list(state.replicas) + list(state.isr)
                 + list(state.eligibleLeaderReplicas) + list(state.offlineReplicas) + 11 + 14
                 + list(state.targetReplicas) + list(state.addingReplicas)
-                + 24 * state.formerReplicas.count
+                + 24 * state.formerReplicas.count + 8 * state.unprovenReplicas.count
         case .partitionChange(let change):
             return frame + 18 + size(change.id.partition) + list(change.replicas)
                 + list(change.isr) + list(change.eligibleLeaderReplicas)
-                + list(change.offlineReplicas)
+                + list(change.offlineReplicas) + (change.unprovenReplica == nil ? 0 : 6)
                 + list(change.targetReplicas) + list(change.addingReplicas)
                 + (change.leader == nil ? 0 : 11) + (change.leaderEpoch == nil ? 0 : 11)
                 + (change.electionReason == nil ? 0 : 2) + (change.isBalancing ? 2 : 0)

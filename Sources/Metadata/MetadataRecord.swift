@@ -53,6 +53,8 @@ package struct PartitionChange: Equatable, Sendable {
     package var replicas: [NodeID]?
     package var isr: [NodeID]?
     package var eligibleLeaderReplicas: [NodeID]?
+    /// One more of `PartitionState.unprovenReplicas`; it is one until it leaves the ELR.
+    package var unprovenReplica: NodeID?
     package var leader: NewLeader?
     package var offlineReplicas: [NodeID]?
     /// The epoch that a leader which is named, or that there is none, begins; `nil` for the next.

@@ -28,6 +28,11 @@ package struct PartitionState: Equatable, Sendable {
     /// Replicas outside the ISR that hold all that is committed (KIP-966); empty while the ISR has
     /// `min.insync.replicas` members.
     package var eligibleLeaderReplicas: [NodeID]
+    /// Those of `eligibleLeaderReplicas` whose brokers have started without proof of a clean stop.
+    ///
+    /// The disk of such a broker may be in an earlier state, of which nothing on it tells: a virtual machine that was
+    /// restored from a snapshot looks like one that has crashed. Empty below `MetadataFeatures.unprovenReplicas`.
+    package var unprovenReplicas: [NodeID] = []
     /// Replicas that their brokers can't use, in the order of `replicas`.
     ///
     /// They neither lead nor are in the ISR, whatever their brokers do. Empty below
@@ -113,6 +118,9 @@ package struct PartitionState: Equatable, Sendable {
         }
         if isr.contains(where: eligibleLeaderReplicas.contains) {
             return "a broker is in the ISR and in the ELR"
+        }
+        if !unprovenReplicas.allSatisfy(eligibleLeaderReplicas.contains) {
+            return "an unproven replica is not in the ELR"
         }
         if let leader, !isr.contains(leader) { return "the leader is not in the ISR" }
         return brokenRuleOfReassignments ?? brokenRuleOfOfflineReplicas

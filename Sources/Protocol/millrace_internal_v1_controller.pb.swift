@@ -70,6 +70,10 @@ package nonisolated struct WireRegisterBrokerRequest: Sendable {
   /// Its listeners besides the one at `host` and `port`, each as NAME://host:port.
   package var otherListeners: [String] = []
 
+  /// One of its log directories was last closed in order before `previous_broker_epoch`: it was out of use since then,
+  /// or has been put back into that state.
+  package var isDirectoryBehind: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -500,7 +504,7 @@ fileprivate nonisolated let _protobuf_package = "millrace.internal.v1"
 
 nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".RegisterBrokerRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}broker_id\0\u{3}incarnation_id\0\u{1}host\0\u{1}port\0\u{1}rack\0\u{3}log_directory_ids\0\u{3}previous_broker_epoch\0\u{3}max_feature_level\0\u{3}min_feature_level\0\u{3}offline_log_directory_ids\0\u{3}missing_log_directories\0\u{3}flush_policy\0\u{3}other_listeners\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}broker_id\0\u{3}incarnation_id\0\u{1}host\0\u{1}port\0\u{1}rack\0\u{3}log_directory_ids\0\u{3}previous_broker_epoch\0\u{3}max_feature_level\0\u{3}min_feature_level\0\u{3}offline_log_directory_ids\0\u{3}missing_log_directories\0\u{3}flush_policy\0\u{3}other_listeners\0\u{3}is_directory_behind\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -522,6 +526,7 @@ nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftPro
       case 12: try { try decoder.decodeSingularInt32Field(value: &self.missingLogDirectories) }()
       case 13: try { try decoder.decodeSingularStringField(value: &self.flushPolicy) }()
       case 14: try { try decoder.decodeRepeatedStringField(value: &self.otherListeners) }()
+      case 15: try { try decoder.decodeSingularBoolField(value: &self.isDirectoryBehind) }()
       default: break
       }
     }
@@ -570,6 +575,9 @@ nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftPro
     if !self.otherListeners.isEmpty {
       try visitor.visitRepeatedStringField(value: self.otherListeners, fieldNumber: 14)
     }
+    if self.isDirectoryBehind != false {
+      try visitor.visitSingularBoolField(value: self.isDirectoryBehind, fieldNumber: 15)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -588,6 +596,7 @@ nonisolated extension WireRegisterBrokerRequest: SwiftProtobuf.Message, SwiftPro
     if lhs.missingLogDirectories != rhs.missingLogDirectories {return false}
     if lhs.flushPolicy != rhs.flushPolicy {return false}
     if lhs.otherListeners != rhs.otherListeners {return false}
+    if lhs.isDirectoryBehind != rhs.isDirectoryBehind {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -429,6 +429,9 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// From level 5 on: the controller has begun the reassignment by itself, to even out the load.
     package var isBalancing: Bool = false
 
+    /// From level 6 on: those of `eligible_leader_replicas` whose brokers have started without proof of a clean stop.
+    package var unprovenReplicas: [Int32] = []
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -542,6 +545,16 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Counts where `target_replicas` is set: the same as in `Partition`.
     package var isBalancing: Bool = false
 
+    /// From level 6 on: one more of `Partition.unproven_replicas`. It is one until it leaves the eligible replicas.
+    package var unprovenReplica: Int32 {
+      get {_unprovenReplica ?? 0}
+      set {_unprovenReplica = newValue}
+    }
+    /// Returns true if `unprovenReplica` has been explicitly set.
+    package var hasUnprovenReplica: Bool {self._unprovenReplica != nil}
+    /// Clears the value of `unprovenReplica`. Subsequent reads from it will return its default value.
+    package mutating func clearUnprovenReplica() {self._unprovenReplica = nil}
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -554,6 +567,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     fileprivate var _leaderEpoch: Int32? = nil
     fileprivate var _targetReplicas: WireMetadataRecord.BrokerList? = nil
     fileprivate var _addingReplicas: WireMetadataRecord.BrokerList? = nil
+    fileprivate var _unprovenReplica: Int32? = nil
   }
 
   package nonisolated struct BrokerList: Sendable {
@@ -1231,7 +1245,7 @@ nonisolated extension WireMetadataRecord.RemoveTopic: SwiftProtobuf.Message, Swi
 
 nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireMetadataRecord.protoMessageName + ".Partition"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}leader_epoch\0\u{3}partition_epoch\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}former_replicas\0\u{3}is_balancing\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}leader_epoch\0\u{3}partition_epoch\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}former_replicas\0\u{3}is_balancing\0\u{3}unproven_replicas\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1252,6 +1266,7 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
       case 11: try { try decoder.decodeRepeatedInt32Field(value: &self.addingReplicas) }()
       case 12: try { try decoder.decodeRepeatedMessageField(value: &self.formerReplicas) }()
       case 13: try { try decoder.decodeSingularBoolField(value: &self.isBalancing) }()
+      case 14: try { try decoder.decodeRepeatedInt32Field(value: &self.unprovenReplicas) }()
       default: break
       }
     }
@@ -1297,6 +1312,9 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
     if self.isBalancing != false {
       try visitor.visitSingularBoolField(value: self.isBalancing, fieldNumber: 13)
     }
+    if !self.unprovenReplicas.isEmpty {
+      try visitor.visitPackedInt32Field(value: self.unprovenReplicas, fieldNumber: 14)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1314,6 +1332,7 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
     if lhs.addingReplicas != rhs.addingReplicas {return false}
     if lhs.formerReplicas != rhs.formerReplicas {return false}
     if lhs.isBalancing != rhs.isBalancing {return false}
+    if lhs.unprovenReplicas != rhs.unprovenReplicas {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1356,7 +1375,7 @@ nonisolated extension WireMetadataRecord.FormerReplica: SwiftProtobuf.Message, S
 
 nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireMetadataRecord.protoMessageName + ".PartitionChange"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}offline_replicas\0\u{3}leader_epoch\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}election_reason\0\u{3}is_balancing\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}offline_replicas\0\u{3}leader_epoch\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}election_reason\0\u{3}is_balancing\0\u{3}unproven_replica\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1376,6 +1395,7 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
       case 10: try { try decoder.decodeSingularMessageField(value: &self._addingReplicas) }()
       case 11: try { try decoder.decodeSingularEnumField(value: &self.electionReason) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.isBalancing) }()
+      case 13: try { try decoder.decodeSingularInt32Field(value: &self._unprovenReplica) }()
       default: break
       }
     }
@@ -1422,6 +1442,9 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
     if self.isBalancing != false {
       try visitor.visitSingularBoolField(value: self.isBalancing, fieldNumber: 12)
     }
+    try { if let v = self._unprovenReplica {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 13)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1438,6 +1461,7 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
     if lhs._addingReplicas != rhs._addingReplicas {return false}
     if lhs.electionReason != rhs.electionReason {return false}
     if lhs.isBalancing != rhs.isBalancing {return false}
+    if lhs._unprovenReplica != rhs._unprovenReplica {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -6,6 +6,8 @@ package struct PartitionAssignment: Equatable, Sendable {
     package var isr: [NodeID]
     /// Replicas outside the ISR that hold everything committed all the same (KIP-966).
     package var eligibleLeaderReplicas: [NodeID]
+    /// Those of them that lead only after the controller has compared their logs.
+    package var unprovenReplicas: [NodeID] = []
     /// Replicas whose logs can't be used: none may be in the ISR.
     package var offlineReplicas: [NodeID]
     /// Replicas that a reassignment has added.

@@ -60,8 +60,10 @@ class Checks:
         state = metadata.partition(TOPIC, partition)
         for node in state.isr + state.eligible if state else []:
             # The controller has to know of a lost disk once the broker has registered again and is unfenced.
+            # Of an old disk it can't know, and elects the replica only if no other has a better log.
             is_excused = node in destroyed and (
-                destroyed[node] >= metadata.registered[node] or node in metadata.fenced)
+                destroyed[node] >= metadata.registered[node] or node in metadata.fenced
+                or node in state.unproven)
             if node not in holders and not is_excused:
                 self.fail("P3", f"{text}, and is not on the disk of {node} in {state}")
 

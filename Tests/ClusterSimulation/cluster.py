@@ -113,6 +113,9 @@ class Cluster:
             "log.dirs": ",".join(f"/data/{disk}" for disk in self.disks[node]),
             "metadata.log.max.snapshot.interval.ms": self.plan["snapshots"] * 1000,
         }
+        if any(fault["kind"] == "old disk" for fault in self.plan["faults"]):
+            # The others may stay away for longer than a replica usually waits for them.
+            settings["eligible.leader.wait.ms"] = 3_600_000
         if node in self.brokers:
             settings |= {
                 "num.network.threads": 2, "log.segment.bytes": self.plan["segment"],

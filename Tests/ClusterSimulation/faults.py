@@ -13,9 +13,6 @@ from plan import MACHINES, OPERATOR
 from planted import IGNORED
 from quorum import FOLDER, RESIGNATION
 
-# Longer than a broker's session, so that the controller has taken the broker out of the ISR.
-OLD_DISK_ABSENCE = 4
-
 
 class Faults:
     def __init__(self, cluster, quorum):
@@ -244,24 +241,18 @@ class Faults:
             disk: self.machines.save_disk(node, disk) for disk in self.cluster.disks[node]}
 
     def _old_disk(self, fault, node, time):
-        """The power fails, and the disks come back as they were at some earlier time.
-
-        Unless the fault says `trusted`, they do so only if the broker could be elected for no partition by then: see
-        "Known defects" in the README.
-        """
+        """The power fails, and the disks come back as they were at some earlier time."""
         def restore():
-            partitions = self.quorum.metadata.partitions.values()
-            if fault.get("trusted") or not any(node in it.isr + it.eligible for it in partitions):
-                self.cluster.report(f"the disks of {node} are as they were")
-                self.cluster.destroyed[node] = self.cluster.now
-                for disk, saved in self.saved[node].items():
-                    self.machines.restore_disk(node, disk, saved)
-                    self.cluster.set_disk(node, disk)
+            self.cluster.report(f"the disks of {node} are as they were")
+            self.cluster.destroyed[node] = self.cluster.now
+            for disk, saved in self.saved[node].items():
+                self.machines.restore_disk(node, disk, saved)
+                self.cluster.set_disk(node, disk)
             self.come_back(node, needs_power=True)
 
         if node not in self.cluster.down:
             self.power_off(node, 0)
-            self.mend_after(max(time, OLD_DISK_ABSENCE), restore)
+            self.mend_after(time, restore)
 
     # Clients
 

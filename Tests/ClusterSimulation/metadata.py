@@ -80,6 +80,7 @@ class Partition:
     isr: list = field(default_factory=list)
     eligible: list = field(default_factory=list)
     leader: int = -1
+    unproven: list = field(default_factory=list, repr=False)
 
 
 class Metadata:
@@ -145,6 +146,7 @@ class Metadata:
             if number in record:
                 setattr(it, name, list(fields(record[number]).get(1, b"")))
         it.leader = record.get(6, it.leader)
+        it.unproven = [node for node in it.eligible if node in (*it.unproven, record.get(13))]
         if record[1] in self.topics.values():
             topic = next(name for name, known in self.topics.items() if known == record[1])
             self.cluster.report(f"{topic}-{record.get(2, 0)} is {it}")

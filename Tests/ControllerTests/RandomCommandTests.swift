@@ -15,7 +15,7 @@ import Testing
         var cluster = TestCluster(seed: UInt64(seed))
         if seed % 4 > 0 { try cluster.raiseLevel(to: 3) }
         if seed % 4 > 1 { try cluster.raiseLevel(to: 4) }
-        if seed % 4 > 2 { try cluster.raiseLevel(to: 5) }
+        if seed % 4 > 2 { try cluster.raiseLevel(to: 6) }
         for _ in 0..<300 { try cluster.step(&random) }
         #expect(try cluster.replayed() == cluster.image, "seed \(seed)")
     }
@@ -28,7 +28,7 @@ import Testing
         cluster.cuts = SeededGenerator(seed: UInt64(seed))
         if seed % 4 > 0 { try cluster.raiseLevel(to: 3) }
         if seed % 4 > 1 { try cluster.raiseLevel(to: 4) }
-        if seed % 4 > 2 { try cluster.raiseLevel(to: 5) }
+        if seed % 4 > 2 { try cluster.raiseLevel(to: 6) }
         for id in 1...5 as ClosedRange<Int32> { try cluster.start(NodeID(id)) }
         for number in 0..<4 { try cluster.create("t\(number)", partitions: 6) }
         cluster.limitBatches(to: 300)
@@ -102,7 +102,7 @@ extension TestCluster {
                 if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 2) }
                 if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 3) }
                 if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 4) }
-                if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 5) }
+                if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 6) }
                 commit(
                     try state.allocateProducerIDs(broker: broker, epoch: epoch(broker)))
             case 13, 14:
@@ -113,7 +113,7 @@ extension TestCluster {
                 switch Int.random(in: 0..<4, using: &random) {
                 case 0: try failOver()
                 case 1: commit(state.electPreferred(limit: 2))
-                case 2: commit(state.electUnclean(now: now))
+                case 2: commit(state.electByLogs(now: now))
                 default:
                     commit(try state.unregisterBroker(broker, now: now))
                 }

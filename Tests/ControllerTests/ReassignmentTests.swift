@@ -108,8 +108,8 @@ import Testing
         cluster.kill(1)
         #expect(try cluster.partition("one").leader == nil)
         // By itself no replica is elected that has copied a part only.
-        cluster.commit(cluster.state.electUnclean(now: cluster.now))
-        cluster.commit(cluster.state.electUnclean(now: cluster.now + .seconds(90)))
+        cluster.commit(cluster.state.electByLogs(now: cluster.now))
+        cluster.commit(cluster.state.electByLogs(now: cluster.now + .seconds(90)))
         #expect(try cluster.partition("one").leader == nil)
         let election = ElectionRequest(
             kind: .unclean, partitions: [.init(topic: "one", partition: 0)])

@@ -12,6 +12,8 @@ import Testing
 
     init() throws {
         cluster = TestCluster()
+        // `UnprovenReplicaTests` are about the wait for other logs.
+        cluster.state.options.node.eligibleLeaderWait = .zero
         try cluster.raiseLevel(to: MetadataFeatures.supported.upperBound)
         for id in [1, 2, 3] as [NodeID] { try cluster.start(id) }
         try cluster.create("t", assignments: [[1, 2, 3]])

@@ -190,7 +190,7 @@ struct TestCluster {
             now = min(now + .milliseconds(100), end)
             for id in alive { try heartbeat(id) }
             expireSessions()
-            commit(state.electUnclean(now: now))
+            commit(state.electByLogs(now: now))
         }
     }
 
@@ -320,12 +320,14 @@ func checkRules(from old: MetadataImage, to new: MetadataImage, _ options: Contr
     }
 }
 
-/// Nobody waits for a leader while someone eligible is there.
+/// Nobody waits for a leader while someone eligible is there, unless its log is to be compared with another.
 func checkElections(_ image: MetadataImage) {
     for topic in image.topics.values {
         for (number, state) in topic.partitions.enumerated() where state.leader == nil {
             let isStuck = state.eligibleLeaderReplicas.contains {
                 image.isActive($0) && !state.offlineReplicas.contains($0)
+                    && (!state.unprovenReplicas.contains($0)
+                        || state.eligibleLeaderReplicas.count == 1)
             }
             check(!isStuck, "leaderless for no reason: \(topic.name)-\(number): \(state)")
         }

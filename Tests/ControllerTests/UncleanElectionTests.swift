@@ -39,7 +39,7 @@ import Testing
     mutating func bestLogWins() throws {
         try tell(1, epoch: 1, offset: 100)
         try tell(2, epoch: 2, offset: 50)
-        #expect(cluster.state.electUnclean(now: cluster.now).isEmpty, "others may be about to come")
+        #expect(cluster.state.electByLogs(now: cluster.now).isEmpty, "others may be about to come")
         try cluster.pass(.seconds(6), alive: [1, 2])
         let state = try cluster.partition("u")
         #expect(state.leader == 2 && state.isr == [2] && state.eligibleLeaderReplicas == [])
@@ -48,8 +48,8 @@ import Testing
 
     @Test("C10, L18: an unclean election is reported as one")
     mutating func kindOfElection() throws {
-        _ = cluster.state.electUnclean(now: cluster.now)
-        let result = cluster.state.electUnclean(now: cluster.now + .seconds(6))
+        _ = cluster.state.electByLogs(now: cluster.now)
+        let result = cluster.state.electByLogs(now: cluster.now + .seconds(6))
         // Nobody has told where its log ends, as releases do that know nothing of it.
         #expect(result.elections.map(\.kind) == [.unclean] && result.elections.map(\.leader) == [1])
         #expect(result.elections[0].choice?.logEnd == nil)
@@ -59,10 +59,10 @@ import Testing
     mutating func offsetsThatAreLost() throws {
         try tell(1, epoch: 1, offset: 100)
         try tell(2, epoch: 2, offset: 50)
-        _ = cluster.state.electUnclean(now: cluster.now)
-        let result = cluster.state.electUnclean(now: cluster.now + .seconds(6))
-        let choice = UncleanChoice(
-            leader: 2, logEnd: LogEnd(epoch: 2, offset: 50), unheard: [3, 4])
+        _ = cluster.state.electByLogs(now: cluster.now)
+        let result = cluster.state.electByLogs(now: cluster.now + .seconds(6))
+        let choice = LeaderChoice(
+            leader: 2, logEnd: LogEnd(epoch: 2, offset: 50), unheard: [3, 4], isOverdue: true)
         #expect(result.elections.map(\.choice) == [choice])
         let request = ElectionRequest(
             kind: .unclean, partitions: [.init(topic: "t", partition: 0)],
@@ -83,7 +83,7 @@ import Testing
         }
         try tell(1, epoch: 3, offset: 7)
         try tell(2, epoch: 3, offset: 8)
-        cluster.commit(cluster.state.electUnclean(now: cluster.now))
+        cluster.commit(cluster.state.electByLogs(now: cluster.now))
         #expect(try leader() == 2 && leader("t") == nil)
     }
 
@@ -122,6 +122,9 @@ import Testing
         }
         #expect(try leader() == nil)
         try cluster.heartbeat(3)
+        for topic in ["u", "t"] { try tell(3, epoch: 0, offset: 1, topic) }
+        // Broker 4 stays away, and is waited for.
+        try cluster.pass(.seconds(21), alive: [1, 2, 3])
         #expect(try leader() == 3 && leader("t") == 3)
     }
 }

@@ -68,6 +68,17 @@ import Testing
             PartitionState(
                 replicas: [1, 2, 3], isr: [1], eligibleLeaderReplicas: [2],
                 offlineReplicas: [2, 3], leader: 1)),
+        {
+            var state = PartitionState(
+                replicas: [0, 1], isr: [], eligibleLeaderReplicas: [0, 1], leader: nil)
+            state.unprovenReplicas = [0]
+            return .partition(partition, state)
+        }(),
+        {
+            var change = PartitionChange(id: partition)
+            change.unprovenReplica = 0
+            return .partitionChange(change)
+        }(),
         .partitionChange(PartitionChange(id: partition, offlineReplicas: [1, 2])),
         .partitionChange(PartitionChange(id: partition, offlineReplicas: [])),
         .partitionChange(PartitionChange(id: partition, leader: .broker(1), leaderEpoch: 9)),

@@ -21,6 +21,7 @@ import Testing
             minFeatureLevel: 1)
         #expect(try RegistrationRequest(WireRegisterBrokerRequest(request)) == request)
         request.rack = nil
+        request.isDirectoryBehind = true
         request.flushPolicy = nil
         request.previousEpoch = .none
         #expect(try RegistrationRequest(WireRegisterBrokerRequest(request)) == request)

@@ -26,7 +26,10 @@ struct LeaderlessPartition {
             (eligible.count == 1 ? "broker " : "brokers ") + eligible.joined(separator: ", ")
         return
             "Partition \(partition.partition) has no leader: only \(brokers) may hold all committed records."
-            + " Start \(eligible.count == 1 ? "it" : "one of them"), and bring its disk back if that failed."
+            + (eligible.count == 1
+                ? " Start it, and bring its disk back if that failed."
+                : " Start them, and bring their disks back if those failed. One is enough, but after a crash it"
+                    + " first waits for another (eligible.leader.wait.ms).")
             + " If that can't be done, \(remedy)."
     }
 }

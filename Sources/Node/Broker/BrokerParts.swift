@@ -220,9 +220,10 @@ final class BrokerParts: @unchecked Sendable {
     ///
     /// - Parameter ports: where this broker listens, by the names of its listeners.
     func register(ports: [String: Int]) async throws {
-        let request = RegistrationRequest(
+        var request = RegistrationRequest(
             configuration, clusterID: properties.clusterID, directories: registeredDirectories,
             ports: ports, previousEpoch: replicas.disks.previousBrokerEpoch)
+        request.isDirectoryBehind = replicas.disks.isDirectoryBehind
         let registration = try await lifecycle.register(request)
         let epoch = registration.epoch
         replicas.registered(epoch: epoch, hasLostDirectories: registration.hasLostDirectories)

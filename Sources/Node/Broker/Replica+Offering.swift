@@ -4,15 +4,16 @@ import Metadata
 import Replication
 import Storage
 
-/// While nobody leads, and the topic lets a replica lead that may lack committed records, the controller chooses
-/// the best log: each replica tells where its own ends.
+/// While nobody leads, the controller chooses the best log among the eligible replicas that have come back from a crash,
+/// or among all where the topic lets one lead that may lack committed records. Each tells where its own log ends.
 extension Replica {
     /// How often the controller is told: another one may have become active, which has not heard it yet.
     private static let offerInterval = Duration.seconds(1)
 
     var offersToLead: Bool {
-        guard settings.allowsUncleanElection, log != nil, let assignment else { return false }
-        return assignment.leader == nil
+        guard log != nil, let assignment, assignment.leader == nil else { return false }
+        return settings.allowsUncleanElection
+            || (assignment.unprovenReplicas.contains(environment.nodeID) && !isAheadOfMetadata)
     }
 
     func offerToLead(now: MonotonicTime) {

@@ -226,6 +226,12 @@ final class ReplicaDisks: Sendable {
         return last
     }
 
+    /// Whether a directory bears the mark of an earlier stop than the last: it may have been restored from a backup.
+    var isDirectoryBehind: Bool {
+        let last = previousBrokerEpoch
+        return last != .none && disks.contains { $0.directory.lastBrokerEpoch != last }
+    }
+
     /// Opens the log of a partition, or makes it; one of another topic's id has to make way.
     ///
     /// - Parameter mayCreate: whether the log may be new; if not it is somewhere, and if not here then

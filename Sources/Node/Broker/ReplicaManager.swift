@@ -444,5 +444,6 @@ extension PartitionAssignment {
             offlineReplicas: state.offlineReplicas, addingReplicas: state.addingReplicas,
             leader: state.leader, leaderEpoch: state.leaderEpoch,
             partitionEpoch: state.partitionEpoch)
+        unprovenReplicas = state.unprovenReplicas
     }
 }

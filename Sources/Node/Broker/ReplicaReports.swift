@@ -22,6 +22,8 @@ final class ReplicaReports: @unchecked Sendable {
         /// Everything that the replica had is gone.
         var isLost: Bool
         var logEnd: LogEnd?
+        /// Whether it only tells where the log ends, and takes the place of no other kind of report.
+        var isOffer: Bool
         /// Tells this report from an earlier one of the same replica.
         var number: UInt64
     }
@@ -62,9 +64,11 @@ final class ReplicaReports: @unchecked Sendable {
     }
 
     /// Whether a controller has answered everything, or never will.
+    ///
+    /// Offers to lead do not count: they are repeated until this broker serves, so that there may always be one.
     var isSettled: Bool {
         eventLoop.preconditionInEventLoop()
-        return words.isEmpty || isUnsupported
+        return isUnsupported || words.values.allSatisfy(\.isOffer)
     }
 
     /// Has the controller told of the replica's state, in place of what was to be told before; any thread.
@@ -83,7 +87,8 @@ final class ReplicaReports: @unchecked Sendable {
             lastNumber += 1
             words[id] = Word(
                 state: state, logEpoch: logEpoch ?? words[id]?.logEpoch,
-                isLost: isLost || words[id]?.isLost == true, logEnd: logEnd, number: lastNumber)
+                isLost: isLost || words[id]?.isLost == true, logEnd: logEnd,
+                isOffer: logEnd != nil && words[id]?.isOffer != false, number: lastNumber)
             sendSoon(after: .zero)
         }
     }

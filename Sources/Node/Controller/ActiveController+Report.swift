@@ -48,6 +48,19 @@ extension ActiveController {
                 metadata: election.metadata.merging(election.lossMetadata) { old, _ in old })
         }
         let others = elections.filter { $0.kind != .unclean }
+        let overdue = others.filter { $0.choice?.isOverdue == true }
+        if let first = overdue.first {
+            logger.warning(
+                """
+                leaders were elected after a crash although other eligible replicas have not told where their logs \
+                end (see eligible.leader.wait.ms); nothing is lost unless the leaders' disks were restored to an \
+                earlier state
+                """,
+                metadata: [
+                    "count": "\(overdue.count)", "first": "\(first.topic)-\(first.partition)",
+                    "unheard": "\(first.choice?.unheard ?? [])",
+                ])
+        }
         for election in others.prefix(10) {
             logger.info("leader elected", metadata: election.metadata)
         }

@@ -272,12 +272,12 @@ final class ActiveController: QuorumListener, @unchecked Sendable {
         if !result.isEmpty { perform(result) { _ in } }
     }
 
-    /// Lets replicas that may lack committed records lead where nobody else can and the topic allows it.
-    func electUnclean() {
+    /// Elects leaders where no replica certainly has all committed records, by comparing their logs.
+    func electByLogs() {
         eventLoop.preconditionInEventLoop()
         guard let leadership, let log = log() else { return }
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
-        let result = leadership.state.electUnclean(now: SystemClock.now)
+        let result = leadership.state.electByLogs(now: SystemClock.now)
         if !result.isEmpty { perform(result) { _ in } }
     }
 

@@ -18,8 +18,8 @@ final class ControllerParts: @unchecked Sendable {
     /// whether partitions are to move.
     private static let balanceInterval = TimeAmount.seconds(1)
     private static let balanceLimit = 500
-    /// How often this controller looks for partitions that can only be led by a replica which lacks records.
-    private static let uncleanElectionInterval = TimeAmount.milliseconds(250)
+    /// How often this controller looks for partitions whose leader is chosen by comparing logs.
+    private static let logComparisonInterval = TimeAmount.milliseconds(250)
     /// How long a new active controller waits for brokers to come by themselves.
     private static let silenceBeforeProbe = TimeAmount.milliseconds(300)
 
@@ -121,8 +121,8 @@ final class ControllerParts: @unchecked Sendable {
                 initialDelay: Self.balanceInterval, delay: Self.balanceInterval
             ) { [weak self] _ in self?.controller.balanceLoad() },
             eventLoop.scheduleRepeatedTask(
-                initialDelay: Self.uncleanElectionInterval, delay: Self.uncleanElectionInterval
-            ) { [weak self] _ in self?.controller.electUnclean() },
+                initialDelay: Self.logComparisonInterval, delay: Self.logComparisonInterval
+            ) { [weak self] _ in self?.controller.electByLogs() },
         ]
         return router
     }

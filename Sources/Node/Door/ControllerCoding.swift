@@ -36,6 +36,7 @@ extension RegistrationRequest {
             flushPolicy: FlushPolicy(rawValue: wire.flushPolicy),
             maxFeatureLevel: wire.maxFeatureLevel, minFeatureLevel: wire.minFeatureLevel)
         otherListeners = wire.otherListeners.compactMap { ListenerAddress($0) }
+        isDirectoryBehind = wire.isDirectoryBehind
     }
 }
 
@@ -53,6 +54,7 @@ extension WireRegisterBrokerRequest {
         offlineLogDirectoryIds = request.offlineDirectories.map { Data($0.bytes) }
         missingLogDirectories = Int32(clamping: request.missingDirectories)
         previousBrokerEpoch = request.previousEpoch.rawValue
+        isDirectoryBehind = request.isDirectoryBehind
         flushPolicy = request.flushPolicy?.rawValue ?? ""
         minFeatureLevel = request.minFeatureLevel
         maxFeatureLevel = request.maxFeatureLevel

@@ -27,6 +27,8 @@ struct SimulatedController {
         var options = ControllerOptions(clusterID: "simulation")
         options.initialMetadataLevel = MetadataFeatures.supported.upperBound
         options.node.brokerSessionTimeout = .zero
+        // No disk goes back to an earlier state here.
+        options.node.eligibleLeaderWait = .zero
         state = ControllerState(
             image: MetadataImage(), options: options, now: .zero,
             generator: SeededGenerator(seed: 1))

@@ -1,0 +1,179 @@
+internal import Configuration
+package import Essentials
+internal import HashTreeCollections
+internal import Metadata
+
+/// A leader that was chosen by its log, and what is known of what it may lack.
+package struct LeaderChoice: Equatable, Sendable {
+    package var leader: NodeID
+    /// Where its log ends, from where on anything that was committed is lost; `nil` if it has not told that.
+    package var logEnd: LogEnd?
+    /// The candidates that have not told where their logs end: only they may have more that was committed.
+    package var unheard: [NodeID]
+    /// Whether it was chosen before enough candidates had told: the time was up, or an operator would not wait.
+    package var isOverdue = false
+}
+
+/// What replicas have told of their logs whose partitions have no leader, and get the one with the best log.
+///
+/// Soft state: replicas tell it again and again, and so every new active controller.
+struct LogComparisons: Sendable {
+    /// Who stands in an election, and what it waits for.
+    struct Contest {
+        var candidates: [NodeID]
+        /// How many of them have to tell where their logs end.
+        var needed: Int
+        /// How long they are waited for, from the moment at which the first is live.
+        var patience: Duration
+    }
+
+    /// How long a live replica has to tell where its log ends, and how long an unclean election waits for others.
+    static let patience = Duration.seconds(5)
+    /// How long it waits for one that may hold all that was committed, and whose broker is starting.
+    static let longPatience = Duration.seconds(60)
+
+    private struct Candidacy {
+        /// Since when each of the live candidates has been seen live.
+        var liveSince: [NodeID: MonotonicTime] = [:]
+        var ends: [NodeID: (broker: BrokerEpoch, end: LogEnd)] = [:]
+    }
+
+    private var candidacies: [TopicPartition: Candidacy] = [:]
+
+    mutating func note(_ end: LogEnd, of broker: NodeID, epoch: BrokerEpoch, for id: TopicPartition)
+    {
+        candidacies[id, default: Candidacy()].ends[broker] = (epoch, end)
+    }
+
+    /// Forgets the partitions that need no such election.
+    mutating func keepOnly(_ partitions: Set<TopicPartition>) {
+        candidacies = candidacies.filter { partitions.contains($0.key) }
+    }
+
+    /// The replica to elect, if the time for that has come.
+    ///
+    /// - Parameter live: those of the candidates that could lead, with the epochs of their brokers.
+    mutating func winner(
+        of id: TopicPartition, in contest: Contest, live: [NodeID: BrokerEpoch], now: MonotonicTime
+    ) -> LeaderChoice? {
+        var liveSince: [NodeID: MonotonicTime] = [:]
+        for broker in live.keys { liveSince[broker] = candidacies[id]?.liveSince[broker] ?? now }
+        candidacies[id, default: Candidacy()].liveSince = liveSince
+        guard let since = liveSince.values.min() else { return nil }
+        var ends: [NodeID: LogEnd] = [:]
+        for (broker, told) in candidacies[id]?.ends ?? [:] where live[broker] == told.broker {
+            ends[broker] = told.end
+        }
+        if ends.count >= contest.needed {
+            return Self.best(of: contest.candidates, live: Set(live.keys), ends: ends)
+        }
+        // A candidate that has only just come has its time to tell, however long the others have waited.
+        let isOneAboutToTell = liveSince.contains {
+            ends[$0.key] == nil && now - $0.value < Self.patience
+        }
+        guard now - since >= contest.patience, !isOneAboutToTell else { return nil }
+        var choice = Self.best(of: contest.candidates, live: Set(live.keys), ends: ends)
+        choice?.isOverdue = true
+        return choice
+    }
+
+    /// Chooses the best log among the live replicas.
+    ///
+    /// Replicas of an older release tell nothing: they win only if nobody does.
+    static func best(
+        of replicas: [NodeID], live: Set<NodeID>, ends: [NodeID: LogEnd]
+    ) -> LeaderChoice? {
+        // A log that retention has emptied has no epoch. All below its end was committed, and a shorter log lacks that.
+        let committed = ends.filter { live.contains($0.key) && $0.value.epoch == .none }
+            .map(\.value.offset).max()
+        var winner: (id: NodeID, end: LogEnd)?
+        for replica in replicas where live.contains(replica) {
+            guard let end = ends[replica], end.offset >= committed ?? 0 else { continue }
+            // Among equals the first in the list.
+            if winner.map({ end > $0.end }) ?? true { winner = (replica, end) }
+        }
+        guard let leader = winner?.id ?? replicas.first(where: live.contains) else { return nil }
+        return LeaderChoice(
+            leader: leader, logEnd: winner?.end, unheard: replicas.filter { ends[$0] == nil })
+    }
+}
+
+extension ControllerState {
+    var eligibleLeaderWait: Duration {
+        image.settings(of: .clusterDefault, node: options.node).eligibleLeaderWait
+    }
+
+    /// Gives leaders to partitions of which nobody is left that certainly holds all that was committed: each time the
+    /// replica with the best log.
+    ///
+    /// That is an unproven replica of the ELR if one is live, and otherwise any replica, where the topic allows that.
+    /// Call it every so often.
+    package mutating func electByLogs(now: MonotonicTime) -> ControllerResult<Void> {
+        var draft = MetadataDraft(image: image, options: options)
+        draft.maySplit = true
+        draft.reason = .brokerReturned
+        var waiting: Set<TopicPartition> = []
+        // After a crash of all brokers there are very many partitions, and few topics.
+        var allowsUnclean: [TopicID: Bool] = [:]
+        for id in image.unsettled {
+            guard let state = image.partition(id), state.leader == nil else { continue }
+            let isAllowed =
+                allowsUnclean[id.topic]
+                ?? image.settings(
+                    of: .topic(image.topics[id.topic]?.name ?? ""), node: options.node
+                ).allowsUncleanElection
+            allowsUnclean[id.topic] = isAllowed
+            if isAllowed || !state.unprovenReplicas.isEmpty { waiting.insert(id) }
+        }
+        logComparisons.keepOnly(waiting)
+        guard !waiting.isEmpty else { return draft.result(()) }
+        let wait = eligibleLeaderWait
+        for id in waiting.sorted() {
+            guard let state = image.partition(id) else { continue }
+            let contest = contest(
+                for: id, state, allowsUnclean: allowsUnclean[id.topic] == true, wait: wait, now: now
+            )
+            let winner = logComparisons.winner(
+                of: id, in: contest, live: live(contest.candidates, in: state), now: now)
+            if let winner { draft.settle(id) { $0.choice = winner } }
+        }
+        return draft.result(())
+    }
+
+    private func contest(
+        for id: TopicPartition, _ state: PartitionState, allowsUnclean: Bool, wait: Duration,
+        now: MonotonicTime
+    ) -> LogComparisons.Contest {
+        let eligible = state.eligibleLeaderReplicas
+        let liveEligible = live(eligible, in: state)
+        let isEligibleOneStarting = eligible.contains { replica in
+            liveEligible[replica] == nil && hasValidSession(replica, at: now)
+                && !state.offlineReplicas.contains(replica)
+        }
+        let forStart = isEligibleOneStarting ? LogComparisons.longPatience : .zero
+        // One that is being added has copied a part only, and once it led, the others would make way for it.
+        let replicas = state.settledReplicas
+        if allowsUnclean, liveEligible.isEmpty {
+            return .init(
+                candidates: replicas, needed: replicas.count,
+                patience: max(LogComparisons.patience, forStart))
+        }
+        // P1: fewer replicas than min ISR may have lost records, so that one among so many has all that was committed.
+        // It was 2 at least when these became eligible, though it may have been lowered since.
+        let minISR = image.minInSyncReplicas(
+            topic: image.topics[id.topic]?.name ?? "", replicas: replicas.count)
+        return .init(
+            candidates: eligible, needed: min(max(2, minISR), eligible.count),
+            patience: max(wait, forStart))
+    }
+
+    /// Those of `replicas` that could lead, with the epochs of their brokers.
+    private func live(_ replicas: [NodeID], in state: PartitionState) -> [NodeID: BrokerEpoch] {
+        var live: [NodeID: BrokerEpoch] = [:]
+        for replica in replicas where !state.offlineReplicas.contains(replica) {
+            guard let broker = image.brokers[replica], broker.isActive else { continue }
+            live[replica] = broker.epoch
+        }
+        return live
+    }
+}
