@@ -77,7 +77,7 @@ struct NodeLogHandler: LogHandler {
             ("time", time), ("level", event.level.rawValue), ("node", label),
             ("message", "\(event.message)"),
         ]
-        // Nobody reads an object that has a name twice.
+        // Parsers lose or refuse a repeated name, so a key that collides gets an underscore.
         let names = Set(own.map(\.0))
         let others = metadata.map { (names.contains($0.key) ? $0.key + "_" : $0.key, $0.value) }
         let members = (own + others).map { "\(jsonString($0)):\(jsonString($1))" }

@@ -1,3 +1,4 @@
+import Millrace
 import ArgumentParser
 import Essentials
 import Glibc
@@ -74,18 +75,18 @@ enum Main {
     private static func report(_ error: any Error, isParsed: Bool) -> Int32 {
         let code = RootCommand.exitCode(for: error)
         if code == .success {
-            print(RootCommand.fullMessage(for: error))
+            print(tidiedHelp(RootCommand.fullMessage(for: error)))
             return 0
         }
         if code == .validationFailure, !isParsed {
-            printError(RootCommand.fullMessage(for: error))
+            printError(tidiedHelp(RootCommand.fullMessage(for: error)))
             let typed = CommandLine.arguments.dropFirst()
             if let meant = nearestCommand(to: typed, below: RootCommand.self) {
                 printError("Did you mean '\(meant)'?")
             }
             return 2
         }
-        let message = RootCommand.message(for: error)
+        let message = (error as? MillraceError)?.text ?? RootCommand.message(for: error)
         if !(error is ExitCode), !message.isEmpty { printError("millrace: \(message)") }
         return code == .validationFailure ? 2 : code.rawValue
     }

@@ -11,7 +11,7 @@ enum ServiceManager {
         guard (1..<MemoryLayout.size(ofValue: address.sun_path)).contains(path.count) else {
             return
         }
-        // That is how a name in the abstract namespace is written.
+        // A leading @ stands for the zero byte that begins a name in the abstract namespace.
         if path[0] == UInt8(ascii: "@") { path[0] = 0 }
         address.sun_family = sa_family_t(AF_UNIX)
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }

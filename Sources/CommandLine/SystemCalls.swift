@@ -39,6 +39,26 @@ func detachThread(_ body: @escaping @Sendable () -> Void) {
     pthread_detach(thread)
 }
 
+/// The text of a small file, which may be a pipe or lie in /proc.
+func readText(of path: String) throws(CommandFailure) -> String {
+    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+    guard descriptor >= 0 else {
+        throw CommandFailure("cannot read \(path): \(systemMessage(errno))")
+    }
+    defer { close(descriptor) }
+    var content: [UInt8] = []
+    var piece = [UInt8](repeating: 0, count: 16_384)
+    while true {
+        let count = read(descriptor, &piece, piece.count)
+        if count == 0 { return String(decoding: content, as: UTF8.self) }
+        if count > 0 {
+            content += piece[..<count]
+        } else if errno != EINTR {
+            throw CommandFailure("cannot read \(path): \(systemMessage(errno))")
+        }
+    }
+}
+
 /// Replaces a file's content whole: a reader sees the old text or the new, never a part.
 func writeAtomically(_ text: String, to path: String) throws(CommandFailure) {
     let temporary = path + ".tmp"
@@ -46,18 +66,9 @@ func writeAtomically(_ text: String, to path: String) throws(CommandFailure) {
     guard descriptor >= 0 else {
         throw CommandFailure("cannot create \(temporary): \(systemMessage(errno))")
     }
-    var rest = Array(text.utf8)[...]
-    while !rest.isEmpty {
-        let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-        if count < 0, errno == EINTR { continue }
-        guard count > 0 else {
-            let code = errno
-            close(descriptor)
-            throw CommandFailure("cannot write \(temporary): \(systemMessage(code))")
-        }
-        rest = rest.dropFirst(count)
-    }
+    let failure = writeAll(Array(text.utf8), to: descriptor)
     close(descriptor)
+    if let failure { throw CommandFailure("cannot write \(temporary): \(systemMessage(failure))") }
     guard rename(temporary, path) == 0 else {
         throw CommandFailure("cannot rename \(temporary): \(systemMessage(errno))")
     }

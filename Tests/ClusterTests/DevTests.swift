@@ -57,6 +57,20 @@ extension ClusterTests {
             }
         }
 
+        @Test func oneAdvertisedAddressForAllNodesIsRefused() async throws {
+            let directory = try Cluster.temporaryDirectory()
+            defer { try? FileManager.default.removeItem(at: directory) }
+            let result = try await RunningProcess.run(
+                Cluster.binary,
+                [
+                    "dev", "--port", "\(try Cluster.freePorts(3))", "--data",
+                    directory.appendingPathComponent("data").path, "--set",
+                    "advertised.listeners=h:1",
+                ], in: directory)
+            #expect(result.exitCode == 1)
+            #expect(result.errors.contains("chooses advertised.listeners"), "\(result.errors)")
+        }
+
         @Test func aSettingThatIsWrongStopsTheStartWithOneLine() async throws {
             let directory = try Cluster.temporaryDirectory()
             defer { try? FileManager.default.removeItem(at: directory) }

@@ -81,6 +81,12 @@ extension ClusterTests {
                     try await listed("topic", "list", flag, cluster) == partitions
                 }
             }
+            // Without a config each partition has the default for its own number of replicas.
+            try await cluster.millrace(
+                "topic", "alter", "t", "--delete-config", "min.insync.replicas")
+            try await eventually(within: .seconds(60), "one of two replicas is enough") {
+                try await listed("topic", "list", "--under-min-isr", cluster) == [2]
+            }
         }
 
         /// The partition has no leader to copy from, so that its move can't end before it is cancelled.

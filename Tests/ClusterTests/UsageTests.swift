@@ -67,6 +67,15 @@ extension ClusterTests {
             #expect(result.output.isEmpty)
         }
 
+        @Test func aCommandsOwnOptionsComeBeforeThoseOfSecurity() async throws {
+            let directory = try Cluster.temporaryDirectory()
+            defer { try? FileManager.default.removeItem(at: directory) }
+            let help = try await Cluster.run("topic", "describe", "--help", in: directory)
+            let own = try #require(help.firstRange(of: "\nOPTIONS:"))
+            #expect(help[own.upperBound...].contains("\nSECURITY:"), "\(help)")
+            #expect(help.contains("[<security options>]"), "\(help)")
+        }
+
         /// Runs `storage format` for a node whose data lies in `name` of `directory`.
         private func format(
             _ name: String, role: String = "controller", in directory: URL, _ arguments: String...

@@ -24,21 +24,25 @@ struct ACLCommand: AsyncParsableCommand {
 
         @OptionGroup var options: RuleOptions
         @OptionGroup var client: ClientOptions
+        @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let rules = try options.rules()
             try await client.alterAccess { _ in rules.map { .rule($0, exists: true) } }
-            for rule in rules { print("Added: \(rule.arguments)") }
+            printResult(
+                output.output, json: .object([("added", .array(rules.map(\.json)))]),
+                text: rules.map { "Added: \($0.arguments)" })
         }
     }
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete",
-            abstract: "Delete the rules that 'add' makes with the same arguments.")
+            abstract: "Delete the rules that `acl add` makes with the same arguments.")
 
         @OptionGroup var options: RuleOptions
         @OptionGroup var client: ClientOptions
+        @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let rules = try options.rules()
@@ -46,11 +50,13 @@ struct ACLCommand: AsyncParsableCommand {
                 let existing = Set(try known.rules.map { try AccessRule($0) })
                 if let missing = rules.first(where: { !existing.contains($0) }) {
                     throw CommandFailure(
-                        "there is no rule \(missing.arguments); see: millrace acl list")
+                        "there is no rule \(missing.arguments); see `millrace acl list`")
                 }
                 return rules.map { .rule($0, exists: false) }
             }
-            for rule in rules { print("Deleted: \(rule.arguments)") }
+            printResult(
+                output.output, json: .object([("deleted", .array(rules.map(\.json)))]),
+                text: rules.map { "Deleted: \($0.arguments)" })
         }
     }
 
@@ -73,16 +79,12 @@ struct ACLCommand: AsyncParsableCommand {
                     $0.kind == resource.kind && rule.scope.covers(name: $0.name)
                 }
                 guard isWanted || wanted.isEmpty else { continue }
-                let fields = [
-                    ("principal", rule.principal), ("permission", rule.denies ? "deny" : "allow"),
-                    ("operation", rule.operation.name), ("type", resource.kind.name),
-                    ("name", resource.name),
-                    ("pattern", rule.scope.isPrefix ? "prefix" : "literal"), ("host", rule.host),
-                ]
-                table.add(row: fields.map(\.1))
-                rows.append(.object(fields.map { ($0, .string($1)) }))
+                table.add(row: rule.fields.map(\.1))
+                rows.append(rule.json)
             }
-            printResult(output.output, json: .object([("rules", .array(rows))]), text: table.lines)
+            printResult(
+                output.output, json: .object([("rules", .array(rows))]),
+                text: table.lines(orNo: wanted.isEmpty ? "access rules" : "such access rules"))
         }
     }
 
@@ -153,7 +155,7 @@ struct ACLCommand: AsyncParsableCommand {
 
     struct RuleOptions: ParsableArguments {
         @Option(help: "The user that the rule is about, or * for everybody.") var user: String?
-        @Option(help: "The role that the rule is about; see 'millrace user alter'.") var role:
+        @Option(help: "The role that the rule is about; see `millrace user alter`.") var role:
             String?
         @Option(
             help: ArgumentHelp(
@@ -202,4 +204,18 @@ struct ACLCommand: AsyncParsableCommand {
             }
         }
     }
+}
+
+extension AccessRule {
+    /// The columns of `acl list`, with their names in JSON.
+    fileprivate var fields: [(String, String)] {
+        [
+            ("principal", principal), ("permission", denies ? "deny" : "allow"),
+            ("operation", operation.name), ("type", scope.resource.kind.name),
+            ("name", scope.resource.name), ("pattern", scope.isPrefix ? "prefix" : "literal"),
+            ("host", host),
+        ]
+    }
+
+    fileprivate var json: JSONValue { .object(fields.map { ($0, .string($1)) }) }
 }

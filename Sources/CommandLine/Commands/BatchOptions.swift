@@ -41,7 +41,10 @@ struct CompressionOption: ExpressibleByArgument {
 
 /// How a producer of the command line batches.
 struct BatchOptions: ParsableArguments {
-    @Option(help: "Who must have a record before it counts: all, 1 (the leader), 0 (nobody).")
+    @Option(
+        help:
+            "Who must have a record before it is acknowledged: all in-sync replicas, 1 (the leader), or 0 (nobody)."
+    )
     var acks = AcksOption(.all)
 
     @Option(help: "A batch of this many bytes is sent at once.")
@@ -55,10 +58,11 @@ struct BatchOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Milliseconds a batch waits for company. 0: only while another is under way."))
+            "How long a batch waits for more records. With 0 it waits only while another batch is under way."
+        ))
     var lingerMs: Double = 0
 
-    @Option(help: "The codec of batches: none, gzip, snappy, lz4, zstd.")
+    @Option(help: "The codec of batches.")
     var compression = CompressionOption(.none)
 
     @Flag(

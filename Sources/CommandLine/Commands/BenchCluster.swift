@@ -16,13 +16,11 @@ struct BenchCluster: Decodable, Sendable {
     var processes: [Process]
 
     static func read(_ path: String) throws(CommandFailure) -> BenchCluster {
-        do {
-            let text = try Data(contentsOf: URL(filePath: path))
-            return try JSONDecoder().decode(BenchCluster.self, from: text)
-        } catch {
-            throw CommandFailure(
-                "cannot read \(path): \(error); give the cluster.json that `millrace dev` wrote")
+        let text = Data(try readText(of: path).utf8)
+        guard let cluster = try? JSONDecoder().decode(BenchCluster.self, from: text) else {
+            throw CommandFailure("\(path) is not a cluster.json that `millrace dev` has written")
         }
+        return cluster
     }
 
     /// The running process of that role and id.
@@ -98,7 +96,8 @@ private func ownCPUSeconds() -> Double { cpuSeconds(of: getpid()) }
 
 /// User and system time of a process and its threads; 0 if it is gone.
 private func cpuSeconds(of pid: Int32) -> Double {
-    guard let text = contents(of: "/proc/\(pid)/stat"), let end = text.lastIndex(of: ")") else {
+    guard let text = try? readText(of: "/proc/\(pid)/stat"), let end = text.lastIndex(of: ")")
+    else {
         return 0
     }
     // After the command in parentheses: state is field 3, so that utime and stime are 14 and 15.
@@ -110,16 +109,7 @@ private func cpuSeconds(of pid: Int32) -> Double {
 }
 
 func residentMegabytes(of pid: Int32) -> Double {
-    let fields = contents(of: "/proc/\(pid)/statm")?.split(separator: " ") ?? []
+    let fields = (try? readText(of: "/proc/\(pid)/statm"))?.split(separator: " ") ?? []
     guard fields.count > 1, let pages = Double(fields[1]) else { return 0 }
     return pages * Double(sysconf(Int32(_SC_PAGESIZE))) / 1e6
-}
-
-private func contents(of path: String) -> String? {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { return nil }
-    defer { close(descriptor) }
-    var bytes = [UInt8](repeating: 0, count: 4096)
-    let count = read(descriptor, &bytes, bytes.count)
-    return count > 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
 }

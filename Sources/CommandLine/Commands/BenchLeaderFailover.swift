@@ -120,7 +120,7 @@ struct BenchLeaderFailover {
                 $0.leader != nil && $0.laggingReplicas.isEmpty && $0.targetReplicas.isEmpty
             }
             if isWhole, let leader = leaders.max(by: { $0.value.count < $1.value.count })?.key {
-                // As the preferred leader, it keeps them.
+                // The broker is made the preferred leader of all partitions, so that it keeps leading them.
                 let unordered = found.filter { $0.replicas.first != leader }
                 let elsewhere = found.filter { $0.leader != leader }
                 if unordered.isEmpty, elsewhere.isEmpty { return leader }

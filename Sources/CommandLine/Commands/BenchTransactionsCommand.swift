@@ -15,7 +15,9 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
     @Option(help: "How long a transaction of many records is open.")
     var intervalMs = 100
 
-    @Option(help: "Bytes of each value.")
+    @Option(
+        name: [.customLong("size"), .long],
+        help: ArgumentHelp("Bytes of each record's value.", valueName: "size"))
     var recordSize = 1_000
 
     @Option(help: "How often each kind is measured, for a second each time.")
@@ -28,7 +30,7 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
     func validate() throws {
         guard intervalMs > 0, rounds > 0, (0...1_000_000).contains(recordSize) else {
             throw ValidationError(
-                "--interval-ms and --rounds are at least 1, and --record-size takes 0 to 1000000.")
+                "--interval-ms and --rounds are at least 1, and --size takes 0 to 1000000.")
         }
     }
 

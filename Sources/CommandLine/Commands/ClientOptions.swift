@@ -13,6 +13,15 @@ struct OutputOptions: ParsableArguments {
     var output: OutputFormat = .text
 }
 
+/// The flag of every command that can show a change without making it.
+struct DryRunOptions: ParsableArguments {
+    // The second name is the one that Kafka's tools use.
+    @Flag(
+        name: [.long, .customLong("validate-only")],
+        help: "Show what would change, and change nothing.")
+    var dryRun = false
+}
+
 /// The value of an environment variable, unless it is empty.
 private func variable(_ name: String) -> String? {
     processEnvironment()[name].flatMap { $0.isEmpty ? nil : $0 }

@@ -75,6 +75,3 @@ struct ClusterBalance {
         ])
     }
 }
-
-/// Such as "12%".
-func percentText(_ share: Double) -> String { "\(Int((share * 100).rounded()))%" }

@@ -25,7 +25,7 @@ struct ClusterCordonCommand: AsyncParsableCommand {
     }
 }
 
-/// `millrace cluster uncordon`: the end of that.
+/// `millrace cluster uncordon`: a broker may get new replicas again.
 struct ClusterUncordonCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "uncordon", abstract: "Let a broker get new replicas again.")

@@ -44,8 +44,7 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             "The level to go to; else the highest that every node supports.", valueName: "n"))
     var level: Int32?
 
-    @Flag(help: "Check everything, change nothing.")
-    var validateOnly = false
+    @OptionGroup var trial: DryRunOptions
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -59,7 +58,7 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             let admin = Admin(client: client)
             let before = try await admin.describeFeatures()
             let after = try await admin.updateFeature(
-                Self.feature, to: level, validateOnly: validateOnly)
+                Self.feature, to: level, validateOnly: trial.dryRun)
             return (Self.level(in: before), Self.level(in: after))
         }
         let name = Self.feature
@@ -67,11 +66,11 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             output.output,
             json: .object([
                 ("feature", .string(name)), ("before", JSONValue(before)),
-                ("level", JSONValue(after)), ("isOnlyChecked", .bool(validateOnly)),
+                ("level", JSONValue(after)), ("dryRun", .bool(trial.dryRun)),
             ]),
             text: [
-                validateOnly
-                    ? "\(name) is \(text(before)) and could be changed so; nothing was changed"
+                trial.dryRun
+                    ? "\(name) is \(text(before)) and could be changed; nothing was changed"
                     : before == after
                         ? "\(name) was \(text(after)) already"
                         : "\(name) is \(text(after)) now; it was \(text(before))"
@@ -106,7 +105,7 @@ struct ClusterUnregisterCommand: AsyncParsableCommand {
         try await client.withClient { try await Admin(client: $0).unregisterBroker(id) }
         printResult(
             output.output, json: .object([("id", JSONValue(id)), ("unregistered", .bool(true))]),
-            text: ["Broker \(id) is forgotten"])
+            text: ["Unregistered broker \(id)"])
     }
 }
 

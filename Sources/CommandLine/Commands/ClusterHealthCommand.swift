@@ -91,10 +91,10 @@ struct ClusterHealth {
             self.init(
                 sentence:
                     "\(Self.names("broker", down)) \(down.count == 1 ? "is" : "are") down, everything is "
-                    + "served by others: start \(down.count == 1 ? "it" : "them"), or, if that can't be done, "
+                    + "served by others: start \(down.count == 1 ? "it" : "them"); if that can't be done, "
                     + (isNeeded
-                        ? "`millrace partition reassign --drain \(first)`"
-                        : "`millrace cluster unregister \(first)`"),
+                        ? "add a broker where too few are left, and run `millrace partition reassign --drain \(first)`"
+                        : "run `millrace cluster unregister \(first)`"),
                 isGood: false)
         } else if let problem = problems.first {
             self.init(
@@ -109,11 +109,16 @@ struct ClusterHealth {
                     + " list --under-replicated`\(note)", isGood: true)
         } else {
             let controllers = cluster.nodes.count { $0.role == .controller }
+            let partitions =
+                switch partitionCount {
+                case 0: "no topics yet"
+                case 1: "the only partition in sync"
+                default: "all \(partitionCount) partitions in sync"
+                }
             self.init(
                 sentence:
                     "All is well: \(counted(controllers, "controller")), "
-                    + "\(counted(brokers.count, "broker")), and all \(partitionCount) partitions in sync"
-                    + note,
+                    + "\(counted(brokers.count, "broker")), and \(partitions)" + note,
                 isGood: true)
         }
     }

@@ -7,7 +7,7 @@ struct ConfigDescribeCommand: AsyncParsableCommand {
         commandName: "describe",
         abstract: "Show the configs of a topic, a broker or the whole cluster.")
 
-    @Argument(help: "Only these; else all that there are.")
+    @Argument(help: "The configs to show; else all.")
     var keys: [String] = []
 
     @OptionGroup var whose: ConfigResourceOptions
@@ -60,16 +60,15 @@ struct ConfigAlterCommand: AsyncParsableCommand {
 
     @Option(
         parsing: .singleValue,
-        help: ArgumentHelp("One more item of a list; repeatable.", valueName: "key=item"))
+        help: ArgumentHelp("Add an item to a list; repeatable.", valueName: "key=item"))
     var append: [String] = []
 
     @Option(
         parsing: .singleValue,
-        help: ArgumentHelp("One item less of a list; repeatable.", valueName: "key=item"))
+        help: ArgumentHelp("Remove an item from a list; repeatable.", valueName: "key=item"))
     var subtract: [String] = []
 
-    @Flag(help: "Check everything, change nothing.")
-    var validateOnly = false
+    @OptionGroup var trial: DryRunOptions
 
     @OptionGroup var whose: ConfigResourceOptions
     @OptionGroup var client: ClientOptions
@@ -100,7 +99,7 @@ struct ConfigAlterCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await alterConfigs(
-            of: whose.resource, try changes, validateOnly: validateOnly, client: client,
+            of: whose.resource, try changes, dryRun: trial.dryRun, client: client,
             output: output.output)
     }
 }

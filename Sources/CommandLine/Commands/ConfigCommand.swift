@@ -15,7 +15,6 @@ struct ConfigCommand: AsyncParsableCommand {
 /// `millrace config keys`, or just `millrace config`: every key of a node, or the settings one node
 /// would start with.
 struct ConfigKeysCommand: AsyncParsableCommand {
-    enum Output: String, ExpressibleByArgument, CaseIterable { case text, json }
 
     static let configuration = CommandConfiguration(
         commandName: "keys",
@@ -24,8 +23,7 @@ struct ConfigKeysCommand: AsyncParsableCommand {
 
     @OptionGroup var node: NodeOptions
 
-    @Option(help: "text or json")
-    var output: Output = .text
+    @OptionGroup var output: OutputOptions
 
     func run() async throws {
         if node.config == nil, node.overrides.isEmpty {
@@ -36,45 +34,39 @@ struct ConfigKeysCommand: AsyncParsableCommand {
     }
 
     private func listKeys() {
-        switch output {
-        case .text:
-            for key in NodeConfiguration.keys {
-                print(
-                    """
-                    \(key.name)
-                        \(key.documentation)
-                        Value: \(key.form). Default: \(key.defaultText).
-                        Environment: \(key.environmentVariable)
-
-                    """)
-            }
-        case .json:
-            let entries = NodeConfiguration.keys.map { key in
-                """
-                {"name": \(jsonString(key.name)), "form": \(jsonString(key.form)), \
-                "default": \(jsonString(key.defaultText)), \
-                "environment": \(jsonString(key.environmentVariable)), \
-                "documentation": \(jsonString(key.documentation))}
-                """
-            }
-            print("{\"keys\": [\n\(entries.joined(separator: ",\n"))\n]}")
+        let keys = NodeConfiguration.keys
+        let json = keys.map { key in
+            JSONValue.object([
+                ("name", .string(key.name)), ("form", .string(key.form)),
+                ("default", .string(key.defaultText)),
+                ("environment", .string(key.environmentVariable)),
+                ("documentation", .string(key.documentation)),
+            ])
         }
+        let lines = keys.map { key in
+            """
+            \(key.name)
+                \(key.documentation)
+                Value: \(key.form). Default: \(key.defaultText.isEmpty ? "none" : key.defaultText).
+                Environment: \(key.environmentVariable)
+
+            """
+        }
+        printResult(output.output, json: .object([("keys", .array(json))]), text: lines)
     }
 
     private func listSettings(of configuration: NodeConfiguration) {
-        switch output {
-        case .text:
-            for (key, value, origin) in configuration.settings {
-                print("\(key.name)=\(value)  (\(origin))")
-            }
-        case .json:
-            let entries = configuration.settings.map { key, value, origin in
-                """
-                {"name": \(jsonString(key.name)), "value": \(jsonString(value)), \
-                "origin": \(jsonString("\(origin)"))}
-                """
-            }
-            print("{\"settings\": [\n\(entries.joined(separator: ",\n"))\n]}")
+        let json = configuration.settings.map { key, value, origin in
+            JSONValue.object([
+                ("name", .string(key.name)), ("value", .string(value)),
+                ("origin", .string("\(origin)")),
+            ])
         }
+        printResult(
+            output.output, json: .object([("settings", .array(json))]),
+            text: configuration.settings.map { key, value, origin in
+                "\(key.name)=\(value)  (\(origin))"
+            })
     }
+
 }

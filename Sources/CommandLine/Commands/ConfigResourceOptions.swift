@@ -9,7 +9,7 @@ struct ConfigResourceOptions: ParsableArguments {
     @Option(help: ArgumentHelp("A broker's configs.", valueName: "id"))
     var broker: Int32?
 
-    @Flag(help: "What holds for every broker and topic that says nothing itself.")
+    @Flag(help: "The defaults for every broker and topic that has no value of its own.")
     var cluster = false
 
     func validate() throws {
@@ -48,16 +48,21 @@ extension ConfigResource {
     }
 }
 
+/// Parses the `key=value` that was given for an option.
+func keyAndValue(_ text: String, option: String) throws(ValidationError) -> (String, String) {
+    guard let separator = text.firstIndex(of: "="), separator != text.startIndex else {
+        throw ValidationError("\(option) takes key=value, not '\(text)'.")
+    }
+    return (String(text[..<separator]), String(text[text.index(after: separator)...]))
+}
+
 extension ConfigAlteration {
     /// Parses `key=value` of an option.
     static func parse(
         _ text: String, option: String, _ operation: (String) -> Operation
     ) throws(ValidationError) -> ConfigAlteration {
-        guard let separator = text.firstIndex(of: "="), separator != text.startIndex else {
-            throw ValidationError("\(option) takes key=value, not '\(text)'.")
-        }
-        return ConfigAlteration(
-            String(text[..<separator]), operation(String(text[text.index(after: separator)...])))
+        let (key, value) = try keyAndValue(text, option: option)
+        return ConfigAlteration(key, operation(value))
     }
 
     /// Parses the key of an option that takes nothing else.
@@ -112,23 +117,21 @@ extension ConfigAlteration {
 
 /// Makes the changes, or only checks them, and says so.
 func alterConfigs(
-    of resource: ConfigResource, _ changes: [ConfigAlteration], validateOnly: Bool,
+    of resource: ConfigResource, _ changes: [ConfigAlteration], dryRun: Bool,
     client: ClientOptions, output: OutputFormat
 ) async throws {
     try await client.withClient { client in
         try await Admin(client: client).alterConfigs(
-            of: resource, changes, validateOnly: validateOnly)
+            of: resource, changes, validateOnly: dryRun)
     }
     let what = changes.map(\.text).joined(separator: ", ")
     printResult(
         output,
         json: .object(
             resource.json + [
-                ("changes", .array(changes.map(\.json))), ("isOnlyChecked", .bool(validateOnly)),
+                ("changes", .array(changes.map(\.json))), ("dryRun", .bool(dryRun)),
             ]),
         text: [
-            validateOnly
-                ? "Fine, but not changed, for \(resource.text): \(what)"
-                : "Changed \(resource.text): \(what)"
+            "\(dryRun ? "Would change" : "Changed") \(resource.text): \(what)"
         ])
 }

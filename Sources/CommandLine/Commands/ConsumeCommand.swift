@@ -21,7 +21,7 @@ struct ConsumeCommand: AsyncParsableCommand {
             The json format is an object a line: topic, partition, offset, timestamp, key, value, \
             headers. Keys and values that are not UTF-8 are given as {"base64": "…"}.
 
-            A template has \(RecordTemplate.help). Nothing is put between records but what it says: \
+            A template has \(RecordTemplate.help). Records are separated only by what the template says: \
             --format '%t-%p %o: %s\\n'.
             """)
 
@@ -37,7 +37,7 @@ struct ConsumeCommand: AsyncParsableCommand {
     @Option(help: "Read as a member of this consumer group.")
     var group: String?
 
-    @Flag(help: "The group is a share group.")
+    @Flag(help: "Work in the share group that --group names, as on a queue.")
     var share = false
 
     @Flag(
@@ -241,11 +241,11 @@ struct ConsumeCommand: AsyncParsableCommand {
             try sink.flush()
             if sink.isBroken { break }
             if remaining == 0 {
-                // The group is not done with all that it was given last, but with these records.
+                // Only a part of the last fetch was written, so only that part is committed.
                 if group != nil, let last { try await consumer.commit([last.commitOffset]) }
                 break
             }
-            // A member asks for more to show that it is done with these, and is told that it has left.
+            // A member of a group goes round once more: asking for more records marks these as done.
             if group == nil, Interruption.isRequested { break }
         }
     }

@@ -24,7 +24,7 @@ struct CopyingRate {
         }
         var copied = samples.last?.copied ?? 0
         for (name, before) in earlier {
-            // One that is under way no more has everything.
+            // A partition that is no longer being moved has been copied in full.
             copied += max(0, (newest[name]?.copied ?? before.total) - before.copied)
         }
         samples.removeAll { now - $0.time > Self.window }

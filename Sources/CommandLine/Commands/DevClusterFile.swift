@@ -27,38 +27,17 @@ enum ClusterFile {
     /// Waits for the nodes of an earlier `dev` that was killed; they end by themselves soon after `dev` has
     /// ended.
     static func awaitLeftovers(of plan: DevPlan) {
+        let pids = (try? BenchCluster.read(plan.clusterFile))?.processes.compactMap(\.pid) ?? []
+        // A pid may belong to another process by now; only a node has its file among its arguments.
+        let files = Set(plan.nodes.map { $0.configurationPath[...] })
         for _ in 0..<80 {
-            let isAlive = plan.nodes.contains { node in
-                // Only the processes that such a run starts have this pair of arguments.
-                leftovers(at: plan.clusterFile).contains { pid in
-                    commandLine(of: pid).contains(node.configurationPath)
-                }
+            let isAlive = pids.contains { pid in
+                let arguments = (try? readText(of: "/proc/\(pid)/cmdline")) ?? ""
+                return arguments.split(separator: "\0").contains { files.contains($0) }
             }
             guard isAlive else { return }
             usleep(100_000)
         }
-    }
-
-    /// The pids in a cluster.json; none if there is no such file.
-    private static func leftovers(at path: String) -> [pid_t] {
-        guard let text = contents(of: path, limit: 1 << 20) else { return [] }
-        return text.split(separator: "\"pid\": ").dropFirst().compactMap { part in
-            pid_t(part.prefix { $0.isNumber })
-        }
-    }
-
-    private static func commandLine(of pid: pid_t) -> [String] {
-        contents(of: "/proc/\(pid)/cmdline", limit: 65_536)?
-            .split(separator: "\0").map(String.init) ?? []
-    }
-
-    private static func contents(of path: String, limit: Int) -> String? {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        var bytes = [UInt8](repeating: 0, count: limit)
-        let count = read(descriptor, &bytes, limit)
-        return count >= 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
     }
 
     /// The last line of a file, for a message; `nil` if there is none.

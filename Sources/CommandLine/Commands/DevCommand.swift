@@ -16,7 +16,7 @@ struct DevCommand: AsyncParsableCommand {
             can be started by hand: millrace broker --config DIR/broker-1/node.properties
             """)
 
-    @Option(help: "The number of controllers; an odd one.")
+    @Option(help: "The number of controllers; three survive the loss of one, five of two.")
     var controllers = 3
 
     @Option(help: "The number of brokers.")
@@ -108,7 +108,7 @@ struct DevCommand: AsyncParsableCommand {
         }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             throw CommandFailure(
-                "\(directory) is in use by another 'millrace dev'; stop that one, "
+                "\(directory) is in use by another `millrace dev`; stop that one, "
                     + "or choose another directory with --data")
         }
         return descriptor

@@ -183,11 +183,12 @@ struct DevPlan {
                 + node.dataDirectories.joined(separator: ",").replacing("\\", with: "\\\\"),
         ]
         if let rack = node.rack { lines.append("broker.rack=\(rack)") }
-        let chosen = Set(lines.map { $0.prefix { $0 != "=" } })
+        // One advertised address for all nodes would send every caller to the same one.
+        let chosen = Set(lines.map { $0.prefix { $0 != "=" } } + ["advertised.listeners"])
         for setting in settings where chosen.contains(setting.prefix { $0 != "=" }) {
             throw CommandFailure(
-                "--set \(setting): 'millrace dev' chooses \(setting.prefix { $0 != "=" }) itself; "
-                    + "leave it out")
+                "--set \(setting): `millrace dev` chooses \(setting.prefix { $0 != "=" }) for each node "
+                    + "itself; leave it out")
         }
         lines.append("num.network.threads=\(loops)")
         // The overrides are checked as such, so that an error names the argument that is wrong.

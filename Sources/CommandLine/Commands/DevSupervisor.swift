@@ -76,7 +76,9 @@ struct DevSupervisor {
     }
 
     mutating func run() async throws {
-        let count = "\(plan.controllers.count) controllers and \(plan.brokers.count) brokers"
+        let count =
+            counted(plan.controllers.count, "controller") + " and "
+            + counted(plan.brokers.count, "broker")
         say("\(resumed ? "Resuming" : "Starting") \(count) on \(plan.directory)")
         do {
             for node in plan.nodes { try start(node) }

@@ -49,7 +49,7 @@ struct GroupListCommand: AsyncParsableCommand {
                 ("shareGroups", .array(queues.map(\.json))),
                 ("missingPartitions", JSONValue(list.missingPartitions)),
             ]),
-            text: list.groups.isEmpty && queues.isEmpty ? ["There are no groups."] : table.lines)
+            text: table.lines(orNo: "groups"))
         if !list.missingPartitions.isEmpty {
             let partitions = list.missingPartitions.map {
                 TopicPartition(topic: "__consumer_offsets", partition: $0)
@@ -100,7 +100,7 @@ struct GroupDeleteOffsetsCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard !topic.isEmpty else { throw ValidationError("Say where: --topic.") }
+        guard !topic.isEmpty else { throw ValidationError("Name the topics with --topic.") }
     }
 
     func run() async throws {

@@ -14,13 +14,13 @@ struct GroupDescribeCommand: AsyncParsableCommand {
             OFFSET is the next record that the group reads, and WRITTEN when that was written. LAG counts \
             the records that it has yet to read, and WAITS says for how long the first of them has waited.
 
-            Of a share group it shows what is not done, and which worker holds what since when.
+            For a share group it shows how many records are unfinished, and which worker holds which.
             """)
 
     @Argument(help: "The group's name.")
     var group: String
 
-    @Flag(help: "On a terminal: draw it anew every second until Ctrl-C.")
+    @Flag(help: "On a terminal: refresh the view every second until Ctrl-C.")
     var watch = false
 
     @OptionGroup var client: ClientOptions
@@ -57,7 +57,7 @@ struct GroupDescribeCommand: AsyncParsableCommand {
                 do {
                     lines = try await describe(by: admin).lines
                 } catch let error as MillraceError {
-                    lines = ["\(error.message) (\(error.code))"]
+                    lines = [error.text]
                 }
                 lines.insert(
                     "\(ClockText.timeOfDay(SystemClock.unixMilliseconds))    Ctrl-C ends", at: 0)
@@ -73,19 +73,19 @@ extension GroupDescription {
     var lines: [String] {
         let count = summary.memberCount
         var first = "Group \(summary.name): \(summary.state.rawValue), "
-        first += count == 0 ? "no members" : "\(count) member\(count == 1 ? "" : "s")"
-        first += ", \(lag) record\(lag == 1 ? "" : "s") behind"
+        first += count == 0 ? "no members" : counted(count, "member")
+        first += ", \(counted(lag, "record")) behind"
         if let lagTime, lagTime > .zero {
             first += ", the oldest waits for \(ClockText.age(lagTime.milliseconds))"
         }
         var second = summary.coordinator.map { "Coordinator: broker \($0), " } ?? ""
         second += "epoch \(epoch)"
-        if !assignor.isEmpty { second += ", shared out by \(assignor)" }
+        if !assignor.isEmpty { second += ", assignor \(assignor)" }
         var lines = [first, second]
         if !partitions.isEmpty { lines += [""] + partitionTable.lines }
         if !members.isEmpty { lines += [""] + memberTable.lines }
         let errors = partitions.compactMap { partition in
-            partition.error.map { "No lag of \(partition.name): \($0)" }
+            partition.error.map { "The lag of \(partition.name) is not known: \($0)" }
         }
         return errors.isEmpty ? lines : lines + [""] + errors
     }

@@ -10,20 +10,23 @@ struct GroupConfigureCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "configure",
-        abstract: "Say how a share group hands out records; it is made if it does not exist.")
+        abstract: "Set how a share group hands out records; creates the group if it does not exist."
+    )
 
     @Argument(help: "The group's name.")
     var group: String
 
     @Option(
-        help: "Where it begins in a partition that is new to it; unless set, its first worker says."
+        help:
+            "Where the group begins in a partition that is new to it; else its first worker decides."
     )
     var start: Start?
 
-    @Option(help: "For how long a record is a worker's; 30000 at first.")
+    @Option(
+        help: "How long a worker may hold a record before another gets it; 30000 in a new group.")
     var lockMs: Int32?
 
-    @Option(help: "After so many deliveries a record is given up; 5 at first.")
+    @Option(help: "How often a record is delivered before it is given up; 5 in a new group.")
     var maxDeliveries: Int32?
 
     @Option(
@@ -64,7 +67,7 @@ struct GroupConfigureCommand: AsyncParsableCommand {
 struct GroupRedeliverCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "redeliver",
-        abstract: "Have a share group's workers get again what it has given up.",
+        abstract: "Deliver the records again that a share group has given up.",
         discussion: """
             The dead letters that have come since the last time say which records these are. They are delivered from \
             their own topics, to this group only. The consumer group GROUP.redeliver remembers how far that has come.
@@ -101,7 +104,7 @@ extension Admin {
         do {
             return try await consumers()
         } catch let error as MillraceError where error.code == .groupIDNotFound {
-            // By the list, since to ask for one makes the topic that they are remembered in.
+            // The list is asked first, because describing a share group creates the internal topic of share groups.
             guard (try? await listQueues())?.contains(where: { $0.name == name }) == true else {
                 throw error
             }
@@ -114,7 +117,7 @@ extension QueueSettings {
     fileprivate var summary: String {
         var parts = [
             "locks of \(ClockText.age(lockDuration?.milliseconds ?? 0))",
-            "\(maxDeliveries ?? 0) deliveries at most",
+            "\(counted(maxDeliveries ?? 0, "delivery", plural: "deliveries")) at most",
         ]
         if let backoff, backoff > .zero {
             parts.append("a back-off of \(ClockText.age(backoff.milliseconds))")
@@ -161,7 +164,9 @@ extension QueueDescription {
                     ])
             }
         }
-        var lines = ["Share group \(name): \(workers.count) workers; \(settings.summary)"]
+        var lines = [
+            "Share group \(name): \(counted(workers.count, "worker")); \(settings.summary)"
+        ]
         if !partitions.isEmpty { lines += [""] + progress.lines }
         if partitions.contains(where: { !$0.held.isEmpty }) { lines += [""] + held.lines }
         return lines

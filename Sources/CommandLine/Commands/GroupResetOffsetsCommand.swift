@@ -37,14 +37,13 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
 
     @Option(
         parsing: .unconditional,
-        help: "Skip so many records; go back by so many if it is negative.")
+        help: "Skip this many records in each partition; a negative number goes back.")
     var shiftBy: Int64?
 
     @Option(help: ArgumentHelp("Go on at the offsets in this file.", valueName: "file"))
     var fromFile: String?
 
-    @Flag(help: "Only show what would change.")
-    var dryRun = false
+    @OptionGroup var trial: DryRunOptions
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -84,7 +83,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
                 changes.append(
                     try await change(of: name, to: goal, from: committed[name], by: admin))
             }
-            if !dryRun {
+            if !trial.dryRun {
                 let offsets = changes.map {
                     GroupOffset(
                         topic: $0.name.topic, partition: $0.name.partition, offset: $0.new)
@@ -104,7 +103,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         do throws(MillraceError) {
             description = try await admin.describeGroup(group)
         } catch {
-            guard error.code == "GROUP_ID_NOT_FOUND" else { throw error }
+            guard error.code == .groupIDNotFound else { throw error }
             return [:]
         }
         guard description.members.isEmpty else {
@@ -181,13 +180,13 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         let replayed = changes.reduce(0) { $0 + $1.replayed }
         let skipped = changes.reduce(0) { $0 + $1.skipped }
         let outcome =
-            dryRun
-            ? "would read \(replayed) records again and skip"
-            : "reads \(replayed) records again and skips"
+            trial.dryRun
+            ? "would read \(counted(replayed, "record")) again and skip"
+            : "reads \(counted(replayed, "record")) again and skips"
         printResult(
             output.output,
             json: .object([
-                ("group", .string(group)), ("dryRun", .bool(dryRun)),
+                ("group", .string(group)), ("dryRun", .bool(trial.dryRun)),
                 ("replayed", JSONValue(replayed)), ("skipped", JSONValue(skipped)),
                 ("partitions", .array(changes.map(\.json))),
             ]),

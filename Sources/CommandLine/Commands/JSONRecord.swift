@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Essentials
 import Millrace
 import NIOCore
@@ -120,32 +121,14 @@ struct JSONRecord {
         }
     }
 
-    /// The bytes that a text in base64 stands for; `nil` if it is none.
-    static func decodeBase64(_ text: ByteBuffer) -> ByteBuffer? {
-        var digits = text.readableBytesView[...]
-        while digits.last == UInt8(ascii: "=") { digits.removeLast() }
-        guard digits.count % 4 != 1 else { return nil }
-        var bytes = ByteBuffer()
-        bytes.reserveCapacity(digits.count / 4 * 3 + 2)
-        var bits: UInt32 = 0
-        var bitCount = 0
-        for digit in digits {
-            let value: UInt8
-            switch digit {
-            case UInt8(ascii: "A")...UInt8(ascii: "Z"): value = digit - UInt8(ascii: "A")
-            case UInt8(ascii: "a")...UInt8(ascii: "z"): value = digit - UInt8(ascii: "a") + 26
-            case UInt8(ascii: "0")...UInt8(ascii: "9"): value = digit - UInt8(ascii: "0") + 52
-            case UInt8(ascii: "+"), UInt8(ascii: "-"): value = 62
-            case UInt8(ascii: "/"), UInt8(ascii: "_"): value = 63
-            default: return nil
-            }
-            bits = bits << 6 | UInt32(value)
-            bitCount += 6
-            if bitCount >= 8 {
-                bitCount -= 8
-                bytes.writeInteger(UInt8(truncatingIfNeeded: bits >> UInt32(bitCount)))
-            }
+    /// Takes both alphabets of base64, with or without padding; `nil` if the text is in neither.
+    private static func decodeBase64(_ text: ByteBuffer) -> ByteBuffer? {
+        var digits = text.readableBytesView.map { digit in
+            digit == UInt8(ascii: "-")
+                ? UInt8(ascii: "+") : digit == UInt8(ascii: "_") ? UInt8(ascii: "/") : digit
         }
-        return bytes
+        while digits.count % 4 != 0 { digits.append(UInt8(ascii: "=")) }
+        return Data(base64Encoded: Data(digits)).map { ByteBuffer(bytes: $0) }
     }
+
 }

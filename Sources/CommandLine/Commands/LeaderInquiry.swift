@@ -45,8 +45,8 @@ struct LeaderInquiry {
                 hasSaid = true
                 printError(
                     survey.reports.isEmpty
-                        ? "no node answers yet; still trying"
-                        : "no controller leads at the moment; \(survey.livingVoters.count) of "
+                        ? "millrace: still trying: no node answers yet"
+                        : "millrace: no controller leads at the moment; \(survey.livingVoters.count) of "
                             + "\(survey.voters.count) voters are up, which is enough: waiting for "
                             + "their election")
             }

@@ -177,8 +177,8 @@ struct LogVerifyCommand: ParsableCommand {
         }
         let findings = inspection.findings
         let summary =
-            "\(findings.count) findings in \(inspection.segmentCount) segments,"
-            + " \(inspection.batchCount) batches, \(inspection.byteCount) bytes"
+            "\(counted(findings.count, "finding")) in \(counted(inspection.segmentCount, "segment")),"
+            + " \(counted(inspection.batchCount, "batch", plural: "batches")), \(byteText(Int64(inspection.byteCount)))"
         printResult(
             output.output,
             json: .object([

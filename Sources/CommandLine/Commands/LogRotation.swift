@@ -11,7 +11,7 @@ enum LogRotation {
     static func rotate(_ path: String, maxBytes: Int = LogRotation.maxBytes) throws(CommandFailure)
     {
         let log = open(path, O_RDWR | O_CLOEXEC)
-        // It has yet to be made.
+        // A node that has not been started has no log yet.
         guard log >= 0 else { return }
         defer { close(log) }
         guard lseek(log, 0, SEEK_END) > maxBytes, lseek(log, 0, SEEK_SET) == 0 else { return }

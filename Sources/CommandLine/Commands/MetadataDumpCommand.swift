@@ -55,7 +55,9 @@ struct MetadataDumpCommand: AsyncParsableCommand {
                     + "metadata log; those are in the folder __cluster_metadata-0 of a controller")
         }
         if !found.isEmpty, !others.isEmpty {
-            printError("left out, as they hold no records: \(others.joined(separator: ", "))")
+            printError(
+                "millrace: these files hold no records, and are left out: \(others.joined(separator: ", "))"
+            )
         }
         var printer = RecordPrinter(output.output)
         for file in readable where !printer.isBroken {

@@ -14,15 +14,9 @@ enum OffsetsFile {
     }
 
     static func read(_ path: String) throws(CommandFailure) -> [TopicPartition: Int64] {
-        let content: Data
-        do {
-            content = try Data(contentsOf: URL(filePath: path))
-        } catch {
-            throw CommandFailure("cannot read \(path): \(error)")
-        }
-        guard content.first(where: { $0 > 0x20 }) == UInt8(ascii: "{") else {
-            return try lines(String(decoding: content, as: UTF8.self), path)
-        }
+        let text = try readText(of: path)
+        guard text.first(where: { !$0.isWhitespace }) == "{" else { return try lines(text, path) }
+        let content = Data(text.utf8)
         guard let description = try? JSONDecoder().decode(Description.self, from: content) else {
             throw CommandFailure(
                 "\(path) is not what `millrace group describe --output json` writes")

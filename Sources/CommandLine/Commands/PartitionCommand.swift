@@ -19,8 +19,8 @@ struct PartitionElectCommand: AsyncParsableCommand {
             in sync, unless auto.leader.rebalance.enable is false; this command does not wait for that.
 
             With --unclean a partition without a leader gets one although no replica is left that certainly has \
-            all committed records: of those that can be used the one with the best log. What others had more \
-            than it is lost. The answer says from which offset on; when a broker returns that had more, `millrace \
+            all committed records. The usable replica with the best log leads, and records that only other \
+            replicas had are lost; the answer says from which offset on. When such a replica returns, `millrace \
             cluster` shows which committed records it had to give up.
             """)
 
@@ -53,7 +53,7 @@ struct PartitionElectCommand: AsyncParsableCommand {
             for selection in partitions { names += try await selection.names(by: admin) }
             return try await admin.electLeaders(unclean ? .unclean : .preferred, of: names)
         }
-        // That a partition has the leader which it should have is no failure.
+        // A partition that has the right leader already does not count as a failure.
         let failures = refused.filter { $0.error.code != "ELECTION_NOT_NEEDED" }
         var lines = elected.map { election in
             "\(election.partition): broker \(election.leader) leads now"

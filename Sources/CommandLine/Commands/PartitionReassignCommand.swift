@@ -52,11 +52,10 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     @Flag(help: "Show what is under way.")
     var status = false
 
-    @Flag(help: "End what is under way, and go back to the brokers from before.")
+    @Flag(help: "Cancel the moves that are under way; the partitions keep their earlier brokers.")
     var cancel = false
 
-    @Flag(help: "Only show what would change.")
-    var dryRun = false
+    @OptionGroup var trial: DryRunOptions
 
     @Flag(help: "Begin, and don't wait for the end.")
     var noWait = false
@@ -64,7 +63,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             "The most that each broker copies a second, such as 50MB, until this command ends. In-sync replicas are"
-                + " never held back.", valueName: "size"))
+                + " never held back.", valueName: "bytes"))
     var throttle: ByteCount?
 
     @OptionGroup var client: ClientOptions
@@ -81,7 +80,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
                     + " --status or --cancel.")
         }
         if throttle != nil, status || cancel {
-            throw ValidationError("--throttle goes with what begins to move partitions.")
+            throw ValidationError("--throttle goes with a new move, not with --status or --cancel.")
         }
         if to != nil, partitions.isEmpty {
             throw ValidationError("Name the partitions that go there, as in orders:0-3 --to 4,5,6.")
@@ -120,12 +119,12 @@ struct PartitionReassignCommand: AsyncParsableCommand {
                 return printResult(
                     output.output, json: plan.json, text: ["Nothing has to be moved."])
             }
-            if output.output == .text || dryRun {
+            if output.output == .text || trial.dryRun {
                 printResult(output.output, json: plan.json, text: plan.lines)
             }
-            if dryRun { return }
+            if trial.dryRun { return }
             if !drain.isEmpty {
-                // From now on nothing new comes, and what has come meanwhile goes, too.
+                // A cordoned broker gets no new replicas. The second plan includes those that it got since the first.
                 for broker in drain { try await admin.setCordoned(true, broker: broker) }
                 plan = try await makePlan(admin)
             }
@@ -135,7 +134,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             do {
                 try await carryOut(plan, admin, insteadOf: before)
             } catch {
-                // It may have begun all the same, so the limit stays where it was not taken away.
+                // The move may have begun despite the error, so the user is told of a limit that is still set.
                 let lines = (try? await CopyingLimit(by: admin))?.lines ?? []
                 for line in lines { printError(line) }
                 throw error
@@ -241,8 +240,8 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         }
         if isDone, !drain.isEmpty, refusals.isEmpty {
             lines += drain.map {
-                "Broker \($0) is empty, and cordoned. To retire it, stop it and forget it: millrace cluster"
-                    + " unregister \($0). To keep it: millrace cluster uncordon \($0)."
+                "Broker \($0) is empty, and cordoned. To retire it, stop it and run `millrace cluster"
+                    + " unregister \($0)`. To keep it, run `millrace cluster uncordon \($0)`."
             }
         }
         printResult(
@@ -283,8 +282,8 @@ struct PartitionReassignCommand: AsyncParsableCommand {
 
     private func end(_ admin: Admin) async throws {
         let names = try await ReassignmentProgress(by: admin, where: isNamed).partitions.map(\.name)
-        let refusals = dryRun ? [] : try await admin.cancelReassignments(of: names)
-        // One that has come to its end meanwhile needs none.
+        let refusals = trial.dryRun ? [] : try await admin.cancelReassignments(of: names)
+        // A move that has completed meanwhile needs no cancelling.
         let failures = refusals.filter { $0.error.code != "NO_REASSIGNMENT_IN_PROGRESS" }
         let ended = Set(names).subtracting(refusals.map(\.partition)).sorted()
         printResult(
@@ -296,9 +295,9 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             text: [
                 names.isEmpty
                     ? "No partition is being reassigned."
-                    : dryRun
-                        ? "\(names.count) partitions would go back to the brokers from before: \(names.summary)"
-                        : "\(ended.count) partitions have the brokers from before: \(ended.summary)"
+                    : trial.dryRun
+                        ? "\(counted(names.count, "partition")) would go back to the earlier brokers: \(names.summary)"
+                        : "\(counted(ended.count, "partition")) went back to the earlier brokers: \(ended.summary)"
             ])
         try PartitionRefusal.report(failures)
     }

@@ -24,7 +24,7 @@ struct ProduceCommand: AsyncParsableCommand {
     @Argument(help: "The topic to send to.")
     var topic: String
 
-    @Option(help: "What the input consists of: lines or json.")
+    @Option(help: "What the input consists of.")
     var input: RecordInput = .lines
 
     @Option(
@@ -51,7 +51,7 @@ struct ProduceCommand: AsyncParsableCommand {
         help: ArgumentHelp("A header for every record; repeatable.", valueName: "name=value"))
     var header: [HeaderOption] = []
 
-    @Flag(help: "An empty value is none at all, which deletes its key in a compacted topic.")
+    @Flag(help: "Send an empty value as null, which deletes its key in a compacted topic.")
     var emptyIsTombstone = false
 
     @Option(help: "The partition to send to.")
@@ -59,8 +59,9 @@ struct ProduceCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Who chooses the partition: key-hash (and evenly without a key), sticky (a batch each)"
-                + " or round-robin. Else key-hash, or what a line of json says."))
+            "How a record's partition is chosen: by the hash of its key (evenly without a key), a batch at"
+                + " a time, or in turn. Else the partition that a line of JSON names, or key-hash.")
+    )
     var partitioner: PartitionerOption?
 
     @Option(help: ArgumentHelp("Send no more records a second than this.", valueName: "records"))
@@ -140,7 +141,7 @@ struct ProduceCommand: AsyncParsableCommand {
         } catch let error as MillraceError {
             // A producer that was abandoned accepts no more records.
             if !Interruption.isRequested {
-                failure = "\(progress.next): \(error.message) (\(error.code))"
+                failure = "\(progress.next): \(error.text)"
             }
         } catch {
             failure = "\(progress.next): \(error)"

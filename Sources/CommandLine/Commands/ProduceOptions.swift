@@ -31,27 +31,27 @@ struct EscapedText: ExpressibleByArgument {
     init?(argument: String) {
         var rest = Array(argument.utf8)[...]
         while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "\\") else {
-                bytes.append(byte)
-                continue
+            guard let plain = byte == UInt8(ascii: "\\") ? Self.escape(&rest) : byte else {
+                return nil
             }
-            switch rest.popFirst() {
-            case UInt8(ascii: "n"): bytes.append(0x0A)
-            case UInt8(ascii: "r"): bytes.append(0x0D)
-            case UInt8(ascii: "t"): bytes.append(0x09)
-            case UInt8(ascii: "0"): bytes.append(0)
-            case UInt8(ascii: "\\"): bytes.append(UInt8(ascii: "\\"))
-            case UInt8(ascii: "x"):
-                let digits = String(decoding: rest.prefix(2), as: UTF8.self)
-                guard digits.utf8.count == 2, let byte = UInt8(digits, radix: 16) else {
-                    return nil
-                }
-                bytes.append(byte)
-                rest = rest.dropFirst(2)
-            default: return nil
-            }
+            bytes.append(plain)
         }
         if bytes.isEmpty { return nil }
+    }
+
+    /// Takes what follows a backslash from `rest`, and returns the byte that it stands for.
+    static func escape(_ rest: inout ArraySlice<UInt8>) -> UInt8? {
+        switch rest.popFirst() {
+        case UInt8(ascii: "n"): return 0x0A
+        case UInt8(ascii: "r"): return 0x0D
+        case UInt8(ascii: "t"): return 0x09
+        case UInt8(ascii: "0"): return 0
+        case UInt8(ascii: "\\"): return UInt8(ascii: "\\")
+        case UInt8(ascii: "x") where rest.count >= 2:
+            defer { rest = rest.dropFirst(2) }
+            return UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
+        default: return nil
+        }
     }
 }
 

@@ -48,7 +48,7 @@ final class ProduceProgress: Sendable {
     private let unit: String
     /// The first of the records with a `completion` that failed, and why.
     private let firstFailure = Mutex<(number: Int, error: MillraceError)?>(nil)
-    /// Somebody looks on, and does not type the input.
+    /// Whether progress is shown: standard error is a terminal, and the input is not typed at it.
     private let showsLine = isatty(STDERR_FILENO) == 1 && isatty(STDIN_FILENO) == 0
 
     init(_ acks: Acks, unit: String) {
@@ -73,9 +73,9 @@ final class ProduceProgress: Sendable {
     /// Why the first record failed that was sent and not acknowledged.
     var deliveryFailure: String? {
         if let (number, error) = firstFailure.withLock({ $0 }) {
-            return "\(unit) \(number): \(error.message) (\(error.code))"
+            return "\(unit) \(number): \(error.text)"
         }
-        return count.firstError.map { "\($0.message) (\($0.code))" }
+        return count.firstError?.text
     }
 
     /// Takes note of a line that the producer has taken.
@@ -94,7 +94,7 @@ final class ProduceProgress: Sendable {
             let rate = Rate(
                 records: sent, bytes: bytes.load(ordering: .relaxed), time: SystemClock.now - start)
             return printError(
-                "\(sent) records \(isAcknowledged ? "acknowledged" : "sent"), \(rate)"
+                "\(counted(sent, "record")) \(isAcknowledged ? "acknowledged" : "sent"), \(rate)"
                     + (isStopped ? "; stopped before the end of the input" : ""))
         }
         let waiting = sent - acknowledged - count.failed
@@ -121,10 +121,10 @@ final class ProduceProgress: Sendable {
             + "\(rounded(rate.recordsPerSecond, 0)) records/s"
     }
 
-    /// Has `notice` told for as long as records are under way and no answer comes, until the report, and shows
-    /// how far the command is where somebody looks on.
+    /// Until the report, tells `notice` whenever records are under way and no answer comes, and shows the
+    /// progress on a terminal.
     ///
-    /// On a thread of its own: whoever waits for input holds one of the few on which tasks run.
+    /// This has a thread of its own, because waiting for input blocks one of the few threads that run tasks.
     func watch(_ notice: WaitingNotice) {
         detachThread { [self] in
             var finished = -1
@@ -135,7 +135,7 @@ final class ProduceProgress: Sendable {
                 if now == finished, now < lines, notice.reason == nil {
                     notice.retried(
                         MillraceError(
-                            code: "REQUEST_TIMED_OUT",
+                            code: .requestTimedOut,
                             message: "records wait for their acknowledgement; the leader of their "
                                 + "partition, or an in-sync replica, does not answer"))
                 }
@@ -164,22 +164,7 @@ struct Rate: CustomStringConvertible {
     var recordsPerSecond: Double { seconds > 0 ? Double(records) / seconds : 0 }
 
     var description: String {
-        "\(rounded(Double(bytes) / 1e6, 1)) MB in \(rounded(seconds, 2)) s:"
+        "\(byteText(Int64(bytes))) in \(rounded(seconds, 2)) s:"
             + " \(rounded(megabytesPerSecond, 1)) MB/s, \(rounded(recordsPerSecond, 0)) records/s"
     }
-}
-
-/// A number with so many places after the point.
-func rounded(_ value: Double, _ places: Int) -> String {
-    guard value.isFinite else { return "-" }
-    var scale = 1.0
-    for _ in 0..<places { scale *= 10 }
-    let scaled = (value * scale).rounded()
-    guard abs(scaled) < 1e18 else { return "\(value)" }
-    let whole = Int64(scaled.magnitude)
-    let sign = scaled < 0 ? "-" : ""
-    guard places > 0 else { return sign + "\(whole)" }
-    let digits = "\(whole % Int64(scale))"
-    let padding = String(repeating: "0", count: places - digits.count)
-    return sign + "\(whole / Int64(scale)).\(padding)\(digits)"
 }

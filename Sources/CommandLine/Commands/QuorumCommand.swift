@@ -10,7 +10,7 @@ struct QuorumCommand: AsyncParsableCommand {
             QuorumStatusCommand.self, QuorumReplicationCommand.self, QuorumWatchCommand.self,
             QuorumAddVoterCommand.self, QuorumRemoveVoterCommand.self,
             QuorumTransferCommand.self,
-        ])
+        ], defaultSubcommand: QuorumStatusCommand.self)
 }
 
 struct QuorumStatusCommand: AsyncParsableCommand {
@@ -119,19 +119,6 @@ extension [QuorumReplicaDescription] {
     }
 }
 
-/// A number of bytes for people to read.
-func byteText(_ bytes: Int64) -> String {
-    let units = ["kB", "MB", "GB", "TB"]
-    guard bytes >= 1_000 else { return "\(bytes) bytes" }
-    var value = Double(bytes) / 1_000
-    var unit = 0
-    while value >= 999.95, unit < units.count - 1 {
-        value /= 1_000
-        unit += 1
-    }
-    return rounded(value, 1) + " " + units[unit]
-}
-
 struct QuorumReplicationCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replication",
@@ -182,8 +169,7 @@ struct QuorumReplicationCommand: AsyncParsableCommand {
     private func age(_ timestamp: Int64?, of status: String) -> String {
         if status == "leader" { return "-" }
         guard let timestamp else { return "never" }
-        let age = SystemClock.unixMilliseconds - timestamp
-        return "\(max(0, age)) ms ago"
+        return "\(ClockText.age(SystemClock.unixMilliseconds - timestamp)) ago"
     }
 }
 

@@ -130,7 +130,7 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
         }
         printResult(
             output.output, json: voters.votersJSON,
-            text: ["Controller \(voter.id) is no voter any more. Voters: \(voters.voterText)"])
+            text: ["Controller \(voter.id) is no longer a voter. Voters: \(voters.voterText)"])
     }
 }
 

@@ -2,7 +2,7 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace quorum watch`: the quorum as it is now, and now, and now.
+/// `millrace quorum watch`: a view of the quorum that is refreshed until Ctrl-C.
 struct QuorumWatchCommand: AsyncParsableCommand {
     private static let interval = Duration.milliseconds(500)
     /// A node that takes longer than this to answer counts as unreachable in this round.
@@ -12,7 +12,7 @@ struct QuorumWatchCommand: AsyncParsableCommand {
         commandName: "watch",
         abstract: "Show the quorum live: leader, epoch, log, and how far everybody is behind.",
         discussion: """
-            On a terminal the view is drawn anew twice a second until Ctrl-C. Elsewhere, or with --once, \
+            On a terminal the view is refreshed twice a second until Ctrl-C. Elsewhere, or with --once, \
             it is printed once.
             """)
 
@@ -97,7 +97,7 @@ struct QuorumView {
         }
         let (before, after) = (Set(old.voters.map(\.id)), Set(new.voters.map(\.id)))
         for id in after.subtracting(before).sorted() { note("\(id) became a voter", now) }
-        for id in before.subtracting(after).sorted() { note("\(id) is no voter any more", now) }
+        for id in before.subtracting(after).sorted() { note("\(id) is no longer a voter", now) }
         if let snapshot = new.snapshot, snapshot != old.snapshot {
             note("snapshot \(snapshot.text)", now)
         }
@@ -129,7 +129,7 @@ struct QuorumView {
         }
         if let failure {
             let since = heardAt.map { "No answer for \(ClockText.age(now - $0))" } ?? "No answer"
-            lines += ["", "\(since): \(failure.message) (\(failure.code))"]
+            lines += ["", "\(since): \(failure.text)"]
             if quorum != nil { lines.append("What is above may have changed since.") }
         }
         if !events.isEmpty { lines += [""] + events }
@@ -138,7 +138,7 @@ struct QuorumView {
 
     private func replicaLines(of quorum: QuorumDescription, now: Int64) -> [String] {
         var table = Table(
-            "NODE", "ROLE", "LOG END", "LAG", "LAST FETCH", "LAG, DOUBLED BY EACH CELL")
+            "NODE", "ROLE", "LOG END", "LAG", "LAST FETCH", "LAG (LOG SCALE)")
         let voters = quorum.voters.sorted { $0.id < $1.id }
         for (replica, role) in voters.map({ ($0, "voter") })
             + quorum.observers.sorted(by: { $0.id < $1.id }).map({ ($0, "observer") })

@@ -24,6 +24,10 @@ struct QuotaCommand: AsyncParsableCommand {
             }
         }
 
+        var json: [(name: String, value: JSONValue)] {
+            [("user", JSONValue(user)), ("clientId", JSONValue(clientId))]
+        }
+
         func key(_ kind: QuotaKind) -> QuotaKey {
             QuotaKey(kind, user: user ?? "", clientID: clientId ?? "")
         }
@@ -39,6 +43,7 @@ struct QuotaCommand: AsyncParsableCommand {
             ByteCount?
         @Option(help: "Requests a second.") var requests: Int64?
         @OptionGroup var client: ClientOptions
+        @OptionGroup var output: OutputOptions
 
         private var changes: [AccessChange] {
             [(QuotaKind.produce, produce?.bytes), (.fetch, fetch?.bytes), (.requests, requests)]
@@ -53,7 +58,9 @@ struct QuotaCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await client.alterAccess { _ in changes }
-            for change in changes { print("The \(change) a second") }
+            printResult(
+                output.output, json: .object(owner.json + [("changed", .bool(true))]),
+                text: changes.map { "The \($0) a second" })
         }
     }
 
@@ -63,6 +70,7 @@ struct QuotaCommand: AsyncParsableCommand {
 
         @OptionGroup var owner: OwnerOptions
         @OptionGroup var client: ClientOptions
+        @OptionGroup var output: OutputOptions
 
         func run() async throws {
             try await client.alterAccess { known in
@@ -72,11 +80,13 @@ struct QuotaCommand: AsyncParsableCommand {
                         $0.user == key.user && $0.clientID == key.clientID
                     })
                 else {
-                    throw CommandFailure("there is no such quota; see: millrace quota list")
+                    throw CommandFailure("there is no such quota; see `millrace quota list`")
                 }
                 return QuotaKind.allCases.map { .quota(owner.key($0), perSecond: nil) }
             }
-            print("Deleted the quotas")
+            printResult(
+                output.output, json: .object(owner.json + [("deleted", .bool(true))]),
+                text: ["Deleted the quotas"])
         }
     }
 
@@ -101,7 +111,9 @@ struct QuotaCommand: AsyncParsableCommand {
                         ("perSecond", .integer(quota.perSecond)),
                     ]))
             }
-            printResult(output.output, json: .object([("quotas", .array(rows))]), text: table.lines)
+            printResult(
+                output.output, json: .object([("quotas", .array(rows))]),
+                text: table.lines(orNo: "quotas"))
         }
     }
 }

@@ -35,8 +35,8 @@ struct ReassignmentPlan {
         var table = Table("PARTITION", "FROM", "TO", "COPIED BY", "BYTES")
         for move in moves.prefix(Self.maxLines) {
             table.add(
-                "\(move.topic)-\(move.partition)", Self.list(move.from), Self.list(move.to),
-                Self.list(move.added), byteText(move.bytes * Int64(move.added.count)))
+                "\(move.topic)-\(move.partition)", idList(move.from), idList(move.to),
+                idList(move.added), byteText(move.bytes * Int64(move.added.count)))
         }
         let rest = moves.count - Self.maxLines
         return table.lines + (rest > 0 ? ["and \(rest) more"] : [])
@@ -63,10 +63,6 @@ struct ReassignmentPlan {
         ])
     }
 
-    static func list(_ brokers: [NodeID]) -> String {
-        brokers.isEmpty ? "-" : brokers.map(String.init).joined(separator: ",")
-    }
-
     // MARK: Files
 
     private struct File: Decodable {
@@ -83,26 +79,17 @@ struct ReassignmentPlan {
     static func read(
         _ path: String
     ) throws(CommandFailure) -> [Millrace.PartitionReassignment] {
-        let file: File
-        do {
-            file = try JSONDecoder().decode(File.self, from: Data(contentsOf: URL(filePath: path)))
-        } catch is DecodingError {
+        let text = Data(try readText(of: path).utf8)
+        guard let file = try? JSONDecoder().decode(File.self, from: text) else {
             throw CommandFailure(
-                #"\#(path) is no plan: {"partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}"#
+                #"\#(path) is not a plan such as {"partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}"#
             )
-        } catch {
-            throw CommandFailure("cannot read \(path): \(error)")
         }
         return file.partitions.map {
             Millrace.PartitionReassignment(
                 topic: $0.topic, partition: $0.partition, replicas: $0.replicas)
         }
     }
-}
-
-/// Such as "1 partition" and "2 partitions".
-func counted(_ count: Int, _ noun: String) -> String {
-    "\(count) \(noun)\(count == 1 ? "" : "s")"
 }
 
 /// Where everything is, as a plan begins with it.

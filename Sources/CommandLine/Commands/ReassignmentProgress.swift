@@ -71,9 +71,9 @@ struct ReassignmentProgress {
         for partition in partitions {
             let waits = partition.awaited.map { "\($0)" }.joined(separator: ", ")
             table.add(
-                "\(partition.name)", list(partition.description.replicas),
-                list(partition.description.isr), list(partition.description.addingReplicas),
-                list(partition.removed),
+                "\(partition.name)", idList(partition.description.replicas),
+                idList(partition.description.isr), idList(partition.description.addingReplicas),
+                idList(partition.removed),
                 "\(byteText(partition.copied)) of \(byteText(partition.total))",
                 waits.isEmpty ? "" : "waits for broker \(waits)")
         }
@@ -97,7 +97,4 @@ struct ReassignmentProgress {
             })
     }
 
-    private func list(_ ids: [Int32]) -> String {
-        ids.isEmpty ? "-" : ids.map { "\($0)" }.joined(separator: ",")
-    }
 }

@@ -49,7 +49,12 @@ struct RecordTemplate {
         var rest = Array(text.utf8)[...]
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "%") else {
-                literal.append(byte == UInt8(ascii: "\\") ? try Self.escape(&rest) : byte)
+                guard let plain = byte == UInt8(ascii: "\\") ? EscapedText.escape(&rest) : byte
+                else {
+                    throw ValidationError(
+                        #"a backslash has to begin one of these: \n \t \r \0 \\ \xHH"#)
+                }
+                literal.append(plain)
                 continue
             }
             let name = rest.popFirst()
@@ -81,20 +86,4 @@ struct RecordTemplate {
         }
     }
 
-    /// The byte that a backslash and what follows it stand for.
-    private static func escape(_ rest: inout ArraySlice<UInt8>) throws(ValidationError) -> UInt8 {
-        switch rest.popFirst() {
-        case UInt8(ascii: "n"): return 0x0A
-        case UInt8(ascii: "t"): return 0x09
-        case UInt8(ascii: "r"): return 0x0D
-        case UInt8(ascii: "\\"): return UInt8(ascii: "\\")
-        case UInt8(ascii: "x"):
-            if let byte = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16) {
-                rest = rest.dropFirst(2)
-                return byte
-            }
-        default: break
-        }
-        throw ValidationError("a backslash has to begin one of these: \\n \\t \\r \\\\ \\xHH")
-    }
 }

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Millrace
 import NIOCore
 
@@ -70,23 +71,7 @@ extension ConsumedRecord {
         if let text = String(validating: bytes.readableBytesView, as: UTF8.self) {
             return .string(text)
         }
-        return .object([("base64", .string(base64(Array(bytes.readableBytesView))))])
+        return .object([("base64", .string(Data(bytes.readableBytesView).base64EncodedString()))])
     }
 
-    private static func base64(_ bytes: [UInt8]) -> String {
-        let alphabet = Array(
-            "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-        var text: [UInt8] = []
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let group = bytes[start..<min(start + 3, bytes.count)]
-            let bits = group.reduce(0) { $0 << 8 | UInt32($1) } << UInt32(8 * (3 - group.count))
-            for digit in 0..<4 {
-                let isPadding = digit > group.count
-                text.append(
-                    isPadding
-                        ? UInt8(ascii: "=") : alphabet[Int(bits >> UInt32(18 - 6 * digit) & 63)])
-            }
-        }
-        return String(decoding: text, as: UTF8.self)
-    }
 }

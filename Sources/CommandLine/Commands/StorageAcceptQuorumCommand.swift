@@ -35,7 +35,7 @@ struct StorageAcceptQuorumCommand: AsyncParsableCommand {
                 throw CommandFailure("\(error)")
             }
             print(
-                "controller \(configuration.nodeID) votes by what is on its disk from its next start on"
+                "Controller \(configuration.nodeID) votes by what is on its disk from its next start on"
             )
             return
         }
@@ -48,12 +48,12 @@ struct StorageAcceptQuorumCommand: AsyncParsableCommand {
             throw CommandFailure("\(error)")
         }
         guard !moved.isEmpty else {
-            print("broker \(configuration.nodeID) has no copy of the metadata; nothing was changed")
+            print("Broker \(configuration.nodeID) has no copy of the metadata; nothing was changed")
             return
         }
-        for path in moved { print("set aside: \(path)") }
+        for path in moved { print("Set aside: \(path)") }
         print(
-            "broker \(configuration.nodeID) follows whichever controllers it finds at its next start;"
+            "Broker \(configuration.nodeID) follows whichever controllers it finds at its next start;"
                 + " `millrace topic restore` then brings back topics that they don't know")
     }
 }

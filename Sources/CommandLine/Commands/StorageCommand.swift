@@ -13,44 +13,40 @@ struct StorageCommand: AsyncParsableCommand {
         ])
 }
 
-/// `millrace storage info`: shows whose the directories of a node are.
+/// `millrace storage info`: shows to which cluster and node a node's directories belong.
 struct StorageInfoCommand: AsyncParsableCommand {
-    enum Output: String, ExpressibleByArgument, CaseIterable { case text, json }
 
     static let configuration = CommandConfiguration(
-        commandName: "info", abstract: "Show whose the directories of a node are.")
+        commandName: "info",
+        abstract: "Show the cluster, node and directory ids of a node's directories.")
 
     @OptionGroup var node: NodeOptions
 
-    @Option(help: "text or json")
-    var output: Output = .text
+    @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let configuration = try node.load()
         let found = try configuration.allDirectories.map {
             (directory: $0, properties: try MetaProperties.read(from: $0))
         }
-        switch output {
-        case .text:
-            for (directory, properties) in found {
-                let line = properties.map {
-                    "cluster \($0.clusterID), node \($0.nodeID), directory \($0.directoryID)"
-                }
-                let lack =
-                    MetaProperties.logs(in: directory).isEmpty
-                    ? "not formatted" : "has logs, but no \(MetaProperties.fileName)"
-                print("\(directory): \(line ?? lack)")
+        let lines = found.map { directory, properties in
+            let line = properties.map {
+                "cluster \($0.clusterID), node \($0.nodeID), directory \($0.directoryID)"
             }
-        case .json:
-            let entries = found.map { directory, properties in
-                let rest = properties.map {
-                    #", "formatted": true, "clusterId": \#(jsonString($0.clusterID)), "#
-                        + #""nodeId": \#($0.nodeID), "directoryId": "\#($0.directoryID)""#
-                }
-                return #"{"path": \#(jsonString(directory))\#(rest ?? #", "formatted": false"#)}"#
-            }
-            print(#"{"directories": [\#(entries.joined(separator: ", "))]}"#)
+            let lack =
+                MetaProperties.logs(in: directory).isEmpty
+                ? "not formatted" : "has logs, but no \(MetaProperties.fileName)"
+            return "\(directory): \(line ?? lack)"
         }
+        let json = found.map { directory, properties in
+            JSONValue.object([
+                ("path", .string(directory)), ("formatted", .bool(properties != nil)),
+                ("clusterId", JSONValue(properties?.clusterID)),
+                ("nodeId", JSONValue(properties?.nodeID.rawValue)),
+                ("directoryId", JSONValue(properties?.directoryID.description)),
+            ])
+        }
+        printResult(output.output, json: .object([("directories", .array(json))]), text: lines)
         guard found.allSatisfy({ $0.properties != nil }) else { throw ExitCode.failure }
     }
 }

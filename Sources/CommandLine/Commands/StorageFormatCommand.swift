@@ -6,11 +6,11 @@ import Quorum
 import Raft
 import Storage
 
-/// `millrace storage format`: makes directories a node's own.
+/// `millrace storage format`: prepares a node's directories for its first start.
 struct StorageFormatCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "format",
-        abstract: "Make the directories of a node its own, once, before its first start.",
+        abstract: "Prepare a node's directories, once, before its first start.",
         discussion: """
             A controller also says how its quorum begins. --standalone: with itself as the only voter; \
             others join later. --initial-controllers: with several voters, the same list on each of \
@@ -122,10 +122,10 @@ struct StorageFormatCommand: AsyncParsableCommand {
                 clusterID: cluster.id, nodeID: configuration.nodeID, directoryID: id
             ).write(to: directory)
             print(
-                "formatted \(directory) for node \(configuration.nodeID) of cluster \(cluster.id), "
+                "Formatted \(directory) for node \(configuration.nodeID) of cluster \(cluster.id), "
                     + "directory \(id)")
         }
-        if cluster.isNew { print("format the other nodes with --cluster-id \(cluster.id)") }
+        if cluster.isNew { print("Format the other nodes with --cluster-id \(cluster.id)") }
     }
 
     /// How the quorum of this controller begins.

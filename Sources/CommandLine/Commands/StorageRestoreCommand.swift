@@ -7,7 +7,7 @@ import Millrace
 import Quorum
 import Storage
 
-/// `millrace storage restore`: says again whose logs these are, where that was lost.
+/// `millrace storage restore`: writes a lost `meta.properties` again.
 struct StorageRestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
@@ -44,11 +44,12 @@ struct StorageRestoreCommand: AsyncParsableCommand {
         let configuration = try node.load()
         let (lost, known) = try survey(configuration)
         guard let directory = lost.first else {
-            return print("Nothing is lost: every directory with logs says whose they are.")
+            return print(
+                "Nothing is lost: every directory with logs has its \(MetaProperties.fileName).")
         }
         guard lost.count == 1 else {
             throw CommandFailure(
-                "\(lost.joined(separator: ", ")) have all lost it, and only you may know which had which "
+                "\(lost.joined(separator: ", ")) have all lost their \(MetaProperties.fileName), and only you may know which had which "
                     + "id; restore one after the other, with --set log.dirs=DIRECTORY --directory-id ID"
             )
         }

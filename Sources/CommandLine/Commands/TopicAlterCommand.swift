@@ -7,7 +7,7 @@ struct TopicAlterCommand: AsyncParsableCommand {
         commandName: "alter",
         abstract: "Change a topic's configs, or add partitions, while it is in use.",
         discussion: """
-            Of several configs all are changed or none. Producers and consumer groups notice new partitions by \
+            Either all configs are changed or none. Producers and consumer groups notice new partitions by \
             themselves. Records with a key may go to another partition from then on, so that the order of a \
             key's records holds only before and after the change.
             """)
@@ -15,22 +15,22 @@ struct TopicAlterCommand: AsyncParsableCommand {
     @Argument(help: "The topic's name.")
     var topic: String
 
+    // The second names are those of `millrace config alter`.
     @Option(
-        parsing: .singleValue,
+        name: [.long, .customLong("set")], parsing: .singleValue,
         help: ArgumentHelp(
             "A new value, such as min.insync.replicas=2; repeatable.", valueName: "key=value"))
     var config: [String] = []
 
     @Option(
-        parsing: .singleValue,
+        name: [.long, .customLong("delete")], parsing: .singleValue,
         help: ArgumentHelp("Back to the default; repeatable.", valueName: "key"))
     var deleteConfig: [String] = []
 
     @Option(help: "How many partitions the topic is to have; never fewer than it has.")
     var partitions: Int32?
 
-    @Flag(help: "Check everything, change nothing.")
-    var validateOnly = false
+    @OptionGroup var trial: DryRunOptions
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -43,7 +43,7 @@ struct TopicAlterCommand: AsyncParsableCommand {
             }
             guard changes.isEmpty else {
                 throw ValidationError(
-                    "Change --partitions and configs one after the other: they are no single change."
+                    "Change --partitions and configs one after the other, with two commands."
                 )
             }
         } else if changes.isEmpty {
@@ -67,12 +67,12 @@ struct TopicAlterCommand: AsyncParsableCommand {
     func run() async throws {
         if let partitions { return try await grow(to: partitions) }
         try await alterConfigs(
-            of: .topic(topic), try changes, validateOnly: validateOnly, client: client,
+            of: .topic(topic), try changes, dryRun: trial.dryRun, client: client,
             output: output.output)
     }
 
     private func grow(to count: Int32) async throws {
-        let (name, isTrial) = (topic, validateOnly)
+        let (name, isTrial) = (topic, trial.dryRun)
         let created = try await client.withClient { client in
             let admin = Admin(client: client)
             let created = try await admin.createPartitions(
@@ -82,13 +82,13 @@ struct TopicAlterCommand: AsyncParsableCommand {
         }
         let text =
             isTrial
-            ? "Topic \(name) could have \(count) partitions, \(created) of them new; nothing was changed"
+            ? "Topic \(name) would have \(count) partitions, \(created) of them new"
             : "Topic \(name) has \(count) partitions, \(created) of them new"
         printResult(
             output.output,
             json: .object([
                 ("name", .string(name)), ("partitions", JSONValue(count)),
-                ("created", JSONValue(created)), ("validateOnly", .bool(isTrial)),
+                ("created", JSONValue(created)), ("dryRun", .bool(isTrial)),
             ]), text: [text])
     }
 }

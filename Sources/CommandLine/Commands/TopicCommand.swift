@@ -20,10 +20,14 @@ struct TopicCreateCommand: AsyncParsableCommand {
     @Argument(help: "The topic's name.")
     var topic: String
 
-    @Option(help: "How many partitions; 1 unless given.")
+    @Option(help: "How many partitions; else the cluster's num.partitions, which is 1 unless set.")
     var partitions: Int32?
 
-    @Option(help: "Replicas of each partition; 3, or as many as there are brokers, unless given.")
+    @Option(
+        help: """
+            How many replicas each partition has; else the cluster's default.replication.factor, which is 3 \
+            unless set, or the number of brokers if there are fewer.
+            """)
     var replicationFactor: Int32?
 
     @Option(
@@ -32,7 +36,7 @@ struct TopicCreateCommand: AsyncParsableCommand {
             "A topic config, such as min.insync.replicas=2; repeatable.", valueName: "key=value"))
     var config: [String] = []
 
-    @Flag(help: "Leave a topic that exists already as it is, which is then no failure.")
+    @Flag(help: "Succeed without a change if the topic exists already.")
     var ifNotExists = false
 
     @OptionGroup var client: ClientOptions
@@ -45,12 +49,11 @@ struct TopicCreateCommand: AsyncParsableCommand {
         if let replicationFactor, replicationFactor < 1 {
             throw ValidationError("--replication-factor must be at least 1.")
         }
-        for entry in config where !entry.dropFirst().contains("=") {
-            throw ValidationError("--config takes key=value, not '\(entry)'.")
-        }
+        _ = try configs
     }
 
     func run() async throws {
+        let configs = try configs
         try await client.withClient { client in
             let admin = Admin(client: client)
             var isNew = true
@@ -60,7 +63,7 @@ struct TopicCreateCommand: AsyncParsableCommand {
                         name: topic, partitions: partitions, replicationFactor: replicationFactor,
                         configs: configs))
             } catch let error as MillraceError
-                where ifNotExists && error.code == "TOPIC_ALREADY_EXISTS"
+                where ifNotExists && error.code == .topicAlreadyExists
             {
                 isNew = false
             }
@@ -77,20 +80,21 @@ struct TopicCreateCommand: AsyncParsableCommand {
                     (isNew
                         ? "Created topic \(created.name)"
                         : "Topic \(created.name) is there already")
-                        + ": \(created.partitions.count) partitions, replication factor \(factor),"
-                        + " id \(created.id)"
+                        + ": \(counted(created.partitions.count, "partition")),"
+                        + " replication factor \(factor), id \(created.id)"
                 ])
         }
     }
 
     private var configs: [String: String] {
-        var configs: [String: String] = [:]
-        for entry in config {
-            guard let separator = entry.firstIndex(of: "=") else { continue }
-            configs[String(entry[..<separator])] =
-                String(entry[entry.index(after: separator)...])
+        get throws(ValidationError) {
+            var configs: [String: String] = [:]
+            for entry in config {
+                let (key, value) = try keyAndValue(entry, option: "--config")
+                configs[key] = value
+            }
+            return configs
         }
-        return configs
     }
 }
 
@@ -136,7 +140,7 @@ struct TopicListCommand: AsyncParsableCommand {
         }
         printResult(
             output.output, json: .object([("topics", .array(json))]),
-            text: topics.isEmpty ? ["There are no topics."] : table.lines)
+            text: table.lines(orNo: "topics"))
     }
 }
 
@@ -153,8 +157,8 @@ extension TopicListCommand {
             let description = partition.description
             table.add(
                 partition.name, description.leader.map { "\($0)" } ?? "none",
-                list(description.replicas), list(description.isr),
-                "\(partition.minInSyncReplicas)", list(description.offlineReplicas))
+                idList(description.replicas), idList(description.isr),
+                "\(partition.minInSyncReplicas)", idList(description.offlineReplicas))
         }
         let json = found.map { partition in
             JSONValue.object(
@@ -165,12 +169,8 @@ extension TopicListCommand {
         }
         printResult(
             output.output, json: .object([("partitions", .array(json))]),
-            text: found.isEmpty ? ["There are none."] : table.lines)
+            text: table.lines(orNo: "such partitions"))
     }
-}
-
-private func list(_ ids: [Int32]) -> String {
-    ids.isEmpty ? "-" : ids.map { "\($0)" }.joined(separator: ",")
 }
 
 struct TopicDescribeCommand: AsyncParsableCommand {
@@ -201,8 +201,8 @@ struct TopicDescribeCommand: AsyncParsableCommand {
         for partition in topic.partitions {
             table.add(
                 "\(partition.partition)", partition.leader.map { "\($0)" } ?? "none",
-                "\(partition.leaderEpoch)", list(partition.replicas), list(partition.isr),
-                list(partition.eligibleLeaderReplicas), list(partition.offlineReplicas))
+                "\(partition.leaderEpoch)", idList(partition.replicas), idList(partition.isr),
+                idList(partition.eligibleLeaderReplicas), idList(partition.offlineReplicas))
         }
         let partitions = topic.partitions.map(\.json)
         let hindrances = transactions.compactMap { $0.hindrance(in: name) }
@@ -215,7 +215,7 @@ struct TopicDescribeCommand: AsyncParsableCommand {
             ]),
             text: ["Topic \(topic.name), id \(topic.id)"] + table.lines + hindrances
                 + topic.partitions.filter { !$0.targetReplicas.isEmpty }.map {
-                    "Partition \($0.partition) is on its way to brokers \(list($0.targetReplicas)):"
+                    "Partition \($0.partition) is on its way to brokers \(idList($0.targetReplicas)):"
                         + " see `millrace partition reassign --status`."
                 }
                 + topic.partitions.compactMap {
@@ -234,14 +234,15 @@ struct TopicDescribeCommand: AsyncParsableCommand {
             "PARTITION", "BROKER", "BYTES", "SEGMENTS", "START", "END", "COMPACTED", "DIRECTORY")
         for replica in replicas {
             table.add(
-                "\(replica.partition)", "\(replica.broker)", "\(replica.size)",
+                "\(replica.partition)", "\(replica.broker)", byteText(replica.size),
                 "\(replica.segments)", "\(replica.logStartOffset)", "\(replica.logEndOffset)",
                 text(of: replica.compaction), replica.directory)
         }
         for copy in moves {
             guard let move = copy.move else { continue }
             table.add(
-                "\(copy.partition)", "\(copy.broker)", "\(move.copiedBytes)", "-", "-", "-", "-",
+                "\(copy.partition)", "\(copy.broker)", byteText(move.copiedBytes), "-", "-", "-",
+                "-",
                 "\(copy.directory) (\(TopicMoveLogCommand.describe(move)))")
         }
         let json = replicas.map { replica in
@@ -261,20 +262,19 @@ struct TopicDescribeCommand: AsyncParsableCommand {
                 ("name", .string(name)), ("size", JSONValue(total)), ("replicas", .array(json)),
                 ("moves", .array(moves.compactMap { TopicMoveLogCommand.json($0) })),
             ]),
-            text: ["Topic \(name): \(total) bytes in \(replicas.count) replicas"] + table.lines)
+            text: ["Topic \(name): \(byteText(total)) in \(counted(replicas.count, "replica"))"]
+                + table.lines)
     }
 
     private func text(of compaction: LogCompactionDescription?) -> String {
         guard let compaction else { return "-" }
         var text = "to \(compaction.firstDirtyOffset)"
         if let bytes = compaction.dirtyBytes, let ratio = compaction.dirtyRatio {
-            text += ", \(bytes) dirty (\(percent(ratio)))"
+            text += ", \(byteText(bytes)) dirty (\(percentText(ratio)))"
         }
-        if let progress = compaction.progress { text += ", \(percent(progress)) done" }
+        if let progress = compaction.progress { text += ", \(percentText(progress)) done" }
         return text
     }
-
-    private func percent(_ fraction: Double) -> String { "\(Int(fraction * 100)) %" }
 
     private func compactionJSON(_ compaction: LogCompactionDescription?) -> JSONValue {
         guard let compaction else { return .null }

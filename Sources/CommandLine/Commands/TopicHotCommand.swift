@@ -6,7 +6,7 @@ struct TopicHotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hot", abstract: "Show the busiest topics, partitions and keys.",
         discussion: """
-            Topics and partitions are told apart by what clients wrote and read in about the last minute, as the \
+            Topics and partitions are ranked by what clients wrote and read in about the last minute, as the \
             brokers measure it. For the keys the newest records of the busiest partitions are read: a key that has \
             a large share of them keeps its partition busy, wherever that is.
 
@@ -52,7 +52,11 @@ struct TopicHotCommand: AsyncParsableCommand {
 
     private func show(_ hot: HotTopics, _ keys: HotKeys?) {
         var lines: [String] = []
-        if hot.partitions.isEmpty {
+        if !hot.isMeasured {
+            lines = [
+                "The active controller is new, and has yet to hear the brokers' load; try again in a moment."
+            ]
+        } else if hot.partitions.isEmpty {
             lines = ["Clients have written and read nothing in the last minutes."]
         } else {
             lines += hot.topicTable(limit) + [""] + hot.partitionTable(limit)
@@ -80,11 +84,14 @@ struct HotTopics {
 
     let partitions: [PartitionLoadDescription]
     let topics: [Topic]
+    /// Whether any broker has reported its load to the active controller.
+    let isMeasured: Bool
     /// What clients write to and read from the whole cluster.
     private let traffic: Double
 
     init(_ load: ClusterLoadDescription, _ partitions: [PartitionLoadDescription]) {
         self.partitions = partitions
+        isMeasured = load.brokers.contains { $0.measured != nil }
         var topics: [String: Topic] = [:]
         for partition in partitions {
             topics[partition.topic, default: Topic(name: partition.topic)].add(partition)

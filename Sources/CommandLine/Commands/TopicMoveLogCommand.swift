@@ -18,12 +18,16 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "One of the broker's log.dirs, written as there; the one where the replica is ends a move.",
+            "One of the broker's log.dirs, spelled as there. The replica's present directory cancels a move.",
             valueName: "directory"))
     var to: String
 
-    @Option(help: "The bytes to copy in a second; as many as the disks allow unless given.")
-    var bytesPerSecond: Int64?
+    @Option(
+        name: [.long, .customLong("bytes-per-second")],
+        help: ArgumentHelp(
+            "The most to copy a second, such as 50MB; else as much as the disks allow.",
+            valueName: "bytes"))
+    var throttle: ByteCount?
 
     @Flag(help: "Begin, and don't wait for the end.")
     var noWait = false
@@ -33,16 +37,15 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard partition >= 0 else { throw ValidationError("--partition must be at least 0.") }
-        if let bytesPerSecond, bytesPerSecond < 1 {
-            throw ValidationError("--bytes-per-second must be at least 1.")
-        }
+
     }
 
     func run() async throws {
         let isThere = try await client.withClient { client in
             let admin = Admin(client: client)
             try await admin.moveLog(
-                of: topic, partition: partition, on: broker, to: to, bytesPerSecond: bytesPerSecond)
+                of: topic, partition: partition, on: broker, to: to, bytesPerSecond: throttle?.bytes
+            )
             return noWait ? false : try await wait(admin)
         }
         let done = isThere ? "is in" : "moves to"
@@ -82,8 +85,9 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
     static func describe(_ move: ReplicaLogMove) -> String {
         if let error = move.error { return "not moved: \(error)" }
         guard move.totalBytes > 0 else { return "waits to be moved here" }
-        let percent = Double(move.copiedBytes) * 100 / Double(move.totalBytes)
-        return "moving here, \(move.copiedBytes) of \(move.totalBytes) bytes, \(Int(percent)) %"
+        let share = Double(move.copiedBytes) / Double(move.totalBytes)
+        return
+            "moving here, \(byteText(move.copiedBytes)) of \(byteText(move.totalBytes)), \(percentText(share))"
     }
 
     static func json(_ log: ReplicaLogDescription) -> JSONValue? {
@@ -91,7 +95,7 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
         return .object([
             ("partition", JSONValue(log.partition)), ("broker", JSONValue(log.broker)),
             ("directory", .string(log.directory)), ("copied", JSONValue(move.copiedBytes)),
-            ("size", JSONValue(move.totalBytes)), ("error", .string(move.error ?? "")),
+            ("size", JSONValue(move.totalBytes)), ("error", JSONValue(move.error)),
         ])
     }
 }

@@ -28,8 +28,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             "Another name for the topic, where the old one is taken by now.", valueName: "name"))
     var newName: String?
 
-    @Flag(help: "Check and show everything, change nothing.")
-    var dryRun = false
+    @OptionGroup var trial: DryRunOptions
 
     @Flag(help: "Go on although registered brokers don't answer, and may have newer records.")
     var ignoreMissingBrokers = false
@@ -67,9 +66,9 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             var results: [JSONValue] = []
             for topic in chosen {
                 let partitions = try await admin.restoreTopic(
-                    topic, as: newName, validateOnly: dryRun)
+                    topic, as: newName, validateOnly: trial.dryRun)
                 let name = newName ?? topic.name
-                if !dryRun { _ = try await admin.waitUntilLed(name) }
+                if !trial.dryRun { _ = try await admin.waitUntilLed(name) }
                 if output.output == .text { printText(name, topic, partitions) }
                 results.append(json(name, topic, partitions))
             }
@@ -101,14 +100,14 @@ struct TopicRestoreCommand: AsyncParsableCommand {
                 ($0.lastLeaderEpoch, $0.logEndOffset) < ($1.lastLeaderEpoch, $1.logEndOffset)
             }
             guard let best else { continue }
-            if !dryRun { try await admin.useStrayLog(best) }
+            if !trial.dryRun { try await admin.useStrayLog(best) }
             used.append(best)
         }
         guard !used.isEmpty else { return nil }
         return (
             .array(used.map(\.json)),
             used.map { log in
-                (dryRun ? "Would use" : "Using") + " \(log.directory)/\(log.name) on broker"
+                (trial.dryRun ? "Would use" : "Using") + " \(log.directory)/\(log.name) on broker"
                     + " \(log.broker) for \(topic)-\(log.partition), which nobody else has"
             }
         )
@@ -125,8 +124,8 @@ struct TopicRestoreCommand: AsyncParsableCommand {
         }
         guard let found = found.first else {
             throw CommandFailure(
-                "no broker has logs of a lost topic '\(topicID ?? topic ?? "")'; 'millrace topic"
-                    + " restore' without a name shows what there is")
+                "no broker has logs of a lost topic '\(topicID ?? topic ?? "")'; `millrace topic"
+                    + " restore` without a name shows what there is")
         }
         return [found]
     }
@@ -140,7 +139,8 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             let strays = lost.strays.filter { $0.topicID == topic.id }
             table.add(
                 topic.name, topic.id, "\(Set(topic.copies.map(\.partition)).count)",
-                "\(topic.copies.count)", "\(strays.reduce(0) { $0 + $1.size })", "can be restored")
+                "\(topic.copies.count)", byteText(strays.reduce(0) { $0 + $1.size }),
+                "can be restored")
         }
         let rest = Dictionary(
             grouping: lost.strays.filter { !restorable.contains($0.topicID ?? "") },
@@ -149,16 +149,16 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             table.add(
                 key[0], key[1].isEmpty ? "unknown" : key[1],
                 "\(Set(strays.map(\.partition)).count)", "\(strays.count)",
-                "\(strays.reduce(0) { $0 + $1.size })",
+                byteText(strays.reduce(0) { $0 + $1.size }),
                 key[1].isEmpty
-                    ? "whose it is can't be read" : "older, the topic is there")
+                    ? "its topic id can't be read" : "older than the topic that exists")
         }
         var text = table.lines
         if lost.topics.isEmpty, lost.strays.isEmpty {
             text = ["No log is set aside."]
         } else {
             text += [
-                "'millrace topic restore NAME' or '--all' restores topics; 'millrace topic discard'"
+                "`millrace topic restore NAME` or `--all` restores topics; `millrace topic discard`"
                     + " deletes logs that nobody needs."
             ]
         }
@@ -179,13 +179,13 @@ struct TopicRestoreCommand: AsyncParsableCommand {
         _ name: String, _ topic: LostTopicDescription, _ partitions: [RestoredPartition]
     ) {
         print(
-            (dryRun ? "Would restore" : "Restored")
-                + " topic \(name), id \(topic.id): \(partitions.count) partitions")
+            (trial.dryRun ? "Would restore" : "Restored")
+                + " topic \(name), id \(topic.id): \(counted(partitions.count, "partition"))")
         var table = Table("PARTITION", "LEADER", "REPLICAS", "LOG END")
         for partition in partitions {
             table.add(
                 "\(partition.partition)", "\(partition.leader)",
-                partition.replicas.map(String.init).joined(separator: ","),
+                idList(partition.replicas),
                 partition.isEmpty ? "no log of it was found" : "\(partition.logEndOffset)")
         }
         for line in table.lines { print(line) }
@@ -261,6 +261,6 @@ struct TopicDiscardCommand: AsyncParsableCommand {
         }
         printResult(
             output.output, json: .object([("deleted", JSONValue(count))]),
-            text: ["Deleted \(count) logs that were set aside"])
+            text: ["Deleted \(counted(count, "log")) that had been set aside"])
     }
 }

@@ -20,7 +20,7 @@ struct TopicSelection {
         let known = try await admin.describeTopic(topic).partitions.map(\.partition)
         for partition in partitions ?? [] where !known.contains(partition) {
             throw MillraceError(
-                code: "UNKNOWN_TOPIC_OR_PARTITION",
+                code: .unknownTopicOrPartition,
                 message: "topic '\(topic)' has no partition \(partition); its partitions are 0 to"
                     + " \(known.count - 1)")
         }

@@ -46,7 +46,7 @@ struct TransactionListCommand: AsyncParsableCommand {
             }
             printResult(
                 output.output, json: .object([("transactions", .array(all.map(\.json)))]),
-                text: all.isEmpty ? ["There are none."] : table.lines)
+                text: table.lines(orNo: open ? "open transactions" : "transactions"))
         }
     }
 
@@ -71,7 +71,7 @@ struct TransactionListCommand: AsyncParsableCommand {
         }
         printResult(
             output.output, json: .object([("transactions", .array(json))]),
-            text: json.isEmpty ? ["There are none."] : table.lines)
+            text: table.lines(orNo: "open transactions in \(topic)"))
     }
 }
 
@@ -91,7 +91,7 @@ struct TransactionDescribeCommand: AsyncParsableCommand {
         }
         guard let known = all.first(where: { $0.transactionalID == id }) else {
             throw CommandFailure(
-                "there is no transactional id '\(id)'; see: millrace transaction list")
+                "there is no transactional id '\(id)'; see `millrace transaction list`")
         }
         var lines = [
             "Transactional id \(id): \(known.state)",
@@ -120,10 +120,10 @@ struct TransactionAbortCommand: AsyncParsableCommand {
     @Option(help: "The topic of a forgotten transaction.")
     var topic: String?
 
-    @Option(help: "Its partition.")
+    @Option(help: "The partition of a forgotten transaction.")
     var partition: Int32?
 
-    @Option(help: "The offset at which it begins there.")
+    @Option(help: "The offset at which a forgotten transaction begins in that partition.")
     var beginsAt: Int64?
 
     @OptionGroup var client: ClientOptions
@@ -148,7 +148,7 @@ struct TransactionAbortCommand: AsyncParsableCommand {
         }
         printResult(
             output.output, json: .object([("aborted", .bool(true))]),
-            text: ["The transaction is aborted."])
+            text: ["Aborted the transaction"])
     }
 }
 

@@ -1,3 +1,4 @@
+import Metadata
 import Millrace
 
 /// A partition with fewer in-sync replicas than it should have.
@@ -29,16 +30,18 @@ extension Admin {
             do throws(MillraceError) {
                 configs = try await describeConfigs(of: .topic(topic.name), names: [name])
             } catch {
-                // It has just been deleted.
+                // The topic has been deleted since it was listed.
                 guard error.code == .unknownTopicOrPartition else { throw error }
                 continue
             }
-            let minimum = configs.first.flatMap { Int($0.value) } ?? 1
+            // The default that is described is that of partition 0, but it depends on each partition's replicas.
+            let configured = configs.first { $0.source != .default }.flatMap { Int($0.value) }
             found += troubled.map { partition in
-                TroubledPartition(
+                let replicas = partition.replicas.count - partition.addingReplicas.count
+                let minimum = configured ?? MetadataImage.minInSyncReplicas(forReplicas: replicas)
+                return TroubledPartition(
                     topic: topic.name, description: partition,
-                    minInSyncReplicas: min(
-                        minimum, partition.replicas.count - partition.addingReplicas.count))
+                    minInSyncReplicas: min(minimum, replicas))
             }
         }
         return found

@@ -26,19 +26,22 @@ struct UserCommand: AsyncParsableCommand {
             help: ArgumentHelp("A role of the user; repeatable.", valueName: "role"))
         var roles: [String] = []
         @OptionGroup var client: ClientOptions
+        @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let password = try newPassword(of: name)
             try await client.alterAccess { known in
                 guard !known.credentials.contains(where: { $0.user == name }) else {
                     throw CommandFailure(
-                        "there is a user '\(name)' already; for a new password: millrace user alter \(name) --password"
+                        "there is a user '\(name)' already; `millrace user alter \(name) --password` sets a new password"
                     )
                 }
                 return password
                     + (roles.isEmpty ? [] : [.roles(user: name, known.roles(of: name) + roles)])
             }
-            print("Created user \(name)")
+            printResult(
+                output.output, json: .object([("user", .string(name)), ("created", .bool(true))]),
+                text: ["Created user \(name)"])
         }
     }
 
@@ -58,6 +61,7 @@ struct UserCommand: AsyncParsableCommand {
         @Option(help: ArgumentHelp("Take a role away; repeatable.", valueName: "role"))
         var removeRole: [String] = []
         @OptionGroup var client: ClientOptions
+        @OptionGroup var output: OutputOptions
 
         func validate() throws {
             guard password || !(addRole + removeRole).isEmpty else {
@@ -73,12 +77,14 @@ struct UserCommand: AsyncParsableCommand {
                 let old = known.roles(of: name)
                 if let role = removeRole.first(where: { !old.contains($0) }) {
                     throw CommandFailure(
-                        "user '\(name)' has no role '\(role)'; see: millrace user list")
+                        "user '\(name)' has no role '\(role)'; see `millrace user list`")
                 }
                 let new = old.filter { !removeRole.contains($0) } + addRole
                 return credentials + (new == old ? [] : [.roles(user: name, new)])
             }
-            print("Changed user \(name)")
+            printResult(
+                output.output, json: .object([("user", .string(name)), ("changed", .bool(true))]),
+                text: ["Changed user \(name)"])
         }
     }
 
@@ -89,6 +95,7 @@ struct UserCommand: AsyncParsableCommand {
 
         @Argument(help: "The user's name.") var name: String
         @OptionGroup var client: ClientOptions
+        @OptionGroup var output: OutputOptions
 
         func run() async throws {
             try await client.alterAccess { known in
@@ -97,7 +104,9 @@ struct UserCommand: AsyncParsableCommand {
                     .roles(user: name, [])
                 ]
             }
-            print("Deleted user \(name)")
+            printResult(
+                output.output, json: .object([("user", .string(name)), ("deleted", .bool(true))]),
+                text: ["Deleted user \(name)"])
         }
     }
 
@@ -115,20 +124,21 @@ struct UserCommand: AsyncParsableCommand {
             var rows: [JSONValue] = []
             for user in known.users.sorted() {
                 let lists = [(credentials[user] ?? []).map(\.mechanism), known.roles(of: user)]
-                let cells = lists.map { $0.isEmpty ? "-" : $0.joined(separator: ",") }
                 let values = lists.map { JSONValue.array($0.map(JSONValue.string)) }
-                table.add(user, cells[0], cells[1])
+                table.add(user, idList(lists[0]), idList(lists[1]))
                 rows.append(
                     .object([
                         ("user", .string(user)), ("mechanisms", values[0]), ("roles", values[1]),
                     ]))
             }
-            printResult(output.output, json: .object([("users", .array(rows))]), text: table.lines)
+            printResult(
+                output.output, json: .object([("users", .array(rows))]),
+                text: table.lines(orNo: "users"))
         }
     }
 
     private static func unknown(_ name: String) -> CommandFailure {
-        CommandFailure("there is no user '\(name)'; see: millrace user list")
+        CommandFailure("there is no user '\(name)'; see `millrace user list`")
     }
 
     /// Reads a password, which is never an argument: others on the machine could see that.

@@ -13,6 +13,11 @@ struct Table {
 
     mutating func add(row: [String]) { rows.append(row) }
 
+    /// The table's lines, or a sentence such as "There are no topics." if it has no rows.
+    func lines(orNo things: String) -> [String] {
+        rows.isEmpty ? ["There are no \(things)."] : lines
+    }
+
     /// The table's lines; columns that hold only numbers are aligned to the right.
     var lines: [String] {
         let columns = headings.indices.map { index in

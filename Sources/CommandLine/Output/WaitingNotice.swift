@@ -49,7 +49,7 @@ final class WaitingNotice: Sendable {
     /// Takes note of a failure after which the client tries again.
     func retried(_ error: MillraceError) {
         // A new topic is not known everywhere at once, so the client looks for it a moment longer.
-        guard error.code != "UNKNOWN_TOPIC_OR_PARTITION" else { return }
+        guard error.code != .unknownTopicOrPartition else { return }
         let isDue = state.withLock { state in
             let now = SystemClock.now
             if let seenAt = state.seenAt, now - seenAt > Self.memory { state.since = nil }

@@ -25,7 +25,7 @@ extension Cluster {
         try restart(id)
         try await awaitRestarted(id)
         try await eventually(within: .seconds(60), "every replica is in sync") {
-            (try? await millrace("topic", "list", "--under-replicated"))?.contains("There are none")
+            (try? await millrace("topic", "list", "--under-replicated"))?.contains("There are no")
                 == true
         }
     }
