@@ -14,12 +14,12 @@ struct ClusterHealth: Sendable, Equatable {
         for topic in image.topics.values {
             for state in topic.partitions {
                 partitions += 1
-                let wanted = state.finalReplicas.count
-                if state.isr.count < wanted { underReplicated += 1 }
+                if state.isr.count < state.finalReplicas.count { underReplicated += 1 }
                 if state.leader == nil { offline += 1 }
-                if state.isr.count < image.minInSyncReplicas(topic: topic.name, replicas: wanted) {
-                    underMinISR += 1
-                }
+                // As for the leader, replicas that are being added do not raise the minimum.
+                let minimum = image.minInSyncReplicas(
+                    topic: topic.name, replicas: state.settledReplicas.count)
+                if state.isr.count < minimum { underMinISR += 1 }
             }
         }
     }
