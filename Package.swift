@@ -99,7 +99,7 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "Groups",
-            dependencies: ["Coordination", "Essentials", "Protocol", protobuf, hashTrees, heap],
+            dependencies: ["Coordination", "Essentials", "Protocol", protobuf, heap],
             swiftSettings: settings),
         .target(
             name: "Transactions",
@@ -178,7 +178,7 @@ let package = Package(
         .testTarget(
             name: "RPCTests",
             dependencies: [
-                "RPC", "Port", "HTTP2", "Telemetry", "Protocol", "Essentials", nioCore, nioPosix,
+                "RPC", "Port", "HTTP2", "Protocol", "Essentials", nioCore, nioPosix,
                 nioEmbedded, protobuf, logging,
             ], swiftSettings: settings),
         .testTarget(
@@ -219,7 +219,7 @@ let package = Package(
             swiftSettings: settings),
         .testTarget(
             name: "GroupsTests",
-            dependencies: ["Groups", "Coordination", "Essentials", "SimulationSupport", hashTrees],
+            dependencies: ["Groups", "Coordination", "Essentials", "SimulationSupport"],
             exclude: ["Scenarios"], swiftSettings: settings),
         .testTarget(
             name: "TransactionsTests",
@@ -254,7 +254,7 @@ let package = Package(
             name: "MillraceTests",
             dependencies: [
                 "Millrace", "Essentials", "Records", "Storage", "RPC", "Port", "Protocol", "Groups",
-                nioCore, nioPosix, protobuf, logging,
+                "Coordination", nioCore, nioPosix, protobuf, logging,
             ], swiftSettings: settings),
         .testTarget(
             name: "ClusterTests", dependencies: ["CommandLine", "Millrace", nioCore],

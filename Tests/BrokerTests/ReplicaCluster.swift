@@ -47,7 +47,6 @@ final class ReplicaCluster: Sendable {
         var registrations: Int64 = 0
         /// What a broker that starts finds in the log.
         var deletedTopics: Set<TopicID> = []
-        var refusesProposals = false
         /// What brokers know of their place, if they have reason for doubt.
         var standings: [NodeID: BrokerStanding] = [:]
         var reports: [NodeID: [TopicPartition: [ReplicaReport.State]]] = [:]

@@ -1,5 +1,5 @@
 internal import Essentials
-internal import Foundation
+internal import FoundationEssentials
 internal import NIOCore
 internal import Protocol
 internal import RPC
