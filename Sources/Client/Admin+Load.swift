@@ -12,7 +12,7 @@ public struct ClusterLoadDescription: Sendable, Hashable {
 
 /// What a broker has to do and to keep.
 public struct BrokerLoadDescription: Sendable, Hashable {
-    /// What it tells itself.
+    /// The load that a broker has measured and reported itself.
     public struct Measured: Sendable, Hashable {
         /// What its replicas take on its disks.
         public var bytes: Int64

@@ -12,7 +12,7 @@ public struct TransactionDescription: Sendable, Hashable {
     /// Milliseconds since 1970; `nil` unless it is open, or about to end.
     public var startedAt: Int64?
     public var partitions: [TopicPartition]
-    /// Those whose offsets it commits.
+    /// The groups whose offsets the transaction commits.
     public var groups: [String]
     public var coordinator: Int32
 }

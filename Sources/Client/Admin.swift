@@ -212,7 +212,7 @@ extension Admin {
                     BrokerAddress(host: broker.host, port: broker.port),
                     Self.service + "DescribeLogDirs", request)
             } catch {
-                // One that has just died is left out like those that are fenced.
+                // A broker that has just died is left out, like those that are fenced.
                 guard error.isRetriable else { throw error }
                 continue
             }

@@ -21,7 +21,7 @@ public struct PartitionDescription: Sendable, Hashable {
     public var offlineReplicas: [Int32]
     /// While the partition is reassigned, the replicas that it is to have in the end; else empty.
     public var targetReplicas: [Int32] = []
-    /// Those of `replicas` that were added for it.
+    /// The members of `replicas` that a reassignment is adding.
     public var addingReplicas: [Int32] = []
 
     /// Replicas that should be in sync and are not; those that are being added don't count yet.

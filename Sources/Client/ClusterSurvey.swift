@@ -22,7 +22,7 @@ public struct NodeReport: Sendable, Hashable {
     public var leaderEpoch: Int32
     /// The controller that leads, as far as this node knows.
     public var leaderID: Int32?
-    /// The last leader that it knew.
+    /// The last leader that the node knew of.
     public var lastLeaderID: Int32?
     /// Where its metadata log ends.
     public var logEndOffset: Int64
@@ -36,7 +36,7 @@ public struct NodeReport: Sendable, Hashable {
     /// What its operator should repair, each in a sentence.
     public var problems: [String]
 
-    /// The other voters that it has heard from lately.
+    /// The other voters that the node has heard from lately.
     public var heardVoters: [Int32] {
         voters.filter { $0.id != id && $0.heardMs ?? .max < ClusterSurvey.recently }.map(\.id)
     }

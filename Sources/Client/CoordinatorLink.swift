@@ -267,7 +267,7 @@ final class CoordinatorLink: @unchecked Sendable {
         }
         do throws(Failure) {
             delegate?.received(try bytes.decoding(WireGroupEvent.self))
-            // Only now, as the event may have taken partitions away whose records wait.
+            // The lease is told after the event, which may have taken away partitions whose records wait.
             tellLease()
         } catch {
             ended(error)
@@ -335,7 +335,7 @@ final class CoordinatorLink: @unchecked Sendable {
             core.eventLoop.scheduleTask(in: .init(Self.backoff.pause(after: failures))) {
                 // The loop runs a timer that was cancelled by another one of the same moment.
                 guard self.phaseNumber == number else { return }
-                // To cancel a timer that has fired, the loop would search all of them.
+                // The phase drops this timer, because cancelling one that has fired makes the loop search all timers.
                 self.phase = .closed
                 self.find()
             })

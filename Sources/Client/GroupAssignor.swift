@@ -5,7 +5,7 @@ public struct GroupAssignor: Sendable {
         public var id: String
         public var instanceID: String?
         public var rack: String?
-        /// What it subscribes to.
+        /// The topics that the member subscribes to.
         public var topics: Set<String>
         /// What it has by the last assignment.
         public var partitions: [TopicPartition]

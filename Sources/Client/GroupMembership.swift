@@ -417,7 +417,7 @@ extension GroupMembership: CoordinatorLinkDelegate {
         case .assignment(let assignment):
             // What comes while the member leaves goes to the others with everything else.
             if case .member = stay {
-                // It may have waited while this process was paused.
+                // The event may have waited while this process was paused, so it counts from the last contact.
                 assign(Self.partitions(in: assignment), since: link.lastContact)
             }
         case .task(let task):

@@ -61,12 +61,12 @@ public struct GroupMemberDescription: Sendable, Hashable {
     public var host: String
     public var rack: String?
     public var epoch: Int32
-    /// What it subscribes to.
+    /// The topics that the member subscribes to.
     public var topics: [String]
     public var topicPattern: String?
-    /// The partitions that it has.
+    /// The partitions that the member has.
     public var assigned: [TopicPartition]
-    /// Those that it will have once the others have given them up.
+    /// The partitions that the member will have once other members have given them up.
     public var target: [TopicPartition]
 }
 

@@ -41,7 +41,7 @@ struct OffsetCommits {
         for offset in offsets { committed[offset.topicPartition] = offset.offset }
     }
 
-    /// Those that differ from what is committed.
+    /// The offsets that differ from what is committed.
     func news(in offsets: [GroupOffset]) -> [GroupOffset] {
         offsets.filter { committed[$0.topicPartition] != $0.offset }
     }

@@ -132,7 +132,7 @@ extension PartitionFetcher {
             core.eventLoop.scheduleTask(in: .init(pause)) {
                 // The loop runs a timer that was cancelled by another one of the same moment.
                 guard self.phaseNumber == number else { return }
-                // To cancel a timer that has fired, the loop would search all of them.
+                // The phase drops this timer, because cancelling one that has fired makes the loop search all timers.
                 self.phase = .deciding
                 self.refresh { self.proceed() }
             })

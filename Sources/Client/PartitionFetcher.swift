@@ -317,7 +317,7 @@ final class PartitionFetcher: @unchecked Sendable {
         case .replica(let broker):
             replica = broker
             request.fromReplica = true
-            // It may need a moment to hear of what was read elsewhere.
+            // A follower may need a moment to learn that records which were read elsewhere are committed.
             wait = max(wait, Self.replicaPatience)
         }
         if let offset = assignment.readAtLeast, position.rawValue <= offset {
@@ -355,7 +355,7 @@ final class PartitionFetcher: @unchecked Sendable {
         if error?.isConnectionFailure ?? true, let address = core.metadata.brokers[replica] {
             core.doubt(address)
         }
-        // It may have had a reason that other brokers know of.
+        // The replica may have refused because the leader has changed, which its error or the metadata tell.
         if let error {
             _ = core.learnsLeader(from: error, of: assignment.partition, in: assignment.topic)
         }

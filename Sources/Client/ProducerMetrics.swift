@@ -24,7 +24,7 @@ public struct ProducerMetrics: Sendable, Hashable {
     public var failedBatches = 0
     /// Bytes of acknowledged batches as they travelled, compressed.
     public var acknowledgedBytes = 0
-    /// Requests sent, those that were sent again among them.
+    /// Requests sent, including retries.
     public var requests = 0
     /// How often something failed and was tried again after a pause.
     public var retries = 0

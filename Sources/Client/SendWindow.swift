@@ -64,7 +64,7 @@ struct SendWindow<Batch> {
         /// To be sent, for the first time or again.
         case waiting
         case sent(request: Int)
-        /// What became of it; told after all before it.
+        /// The batch's outcome, which is reported after those of all earlier batches.
         case over(Result<Int64, MillraceError>)
     }
 

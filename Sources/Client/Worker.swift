@@ -152,7 +152,7 @@ public final class Worker: Sendable {
         let request = WireAcknowledgeRequest.with {
             ($0.group, $0.worker, $0.leaves) = (group, name, true)
         }
-        // Else the locks run out.
+        // A failure is ignored, because the locks run out by themselves.
         let _: WireAcknowledgeResponse? = await Task { [core] in
             try? await core.callQueues("Acknowledge", request, timeout: .seconds(5))
         }.value

@@ -251,7 +251,7 @@ struct ClassicGroup: Sendable {
 
     // MARK: Protocols
 
-    /// Those that all members know, but for one.
+    /// The protocols that all members know, leaving out the member `id`.
     func commonProtocols(without id: String? = nil) -> Set<String>? {
         var common: Set<String>?
         for (other, member) in members where other != id {
@@ -261,7 +261,7 @@ struct ClassicGroup: Sendable {
         return common
     }
 
-    /// The one that most members like best, of those that all know.
+    /// The protocol that most members prefer, among those that all members know.
     var preferredProtocol: String {
         let common = commonProtocols() ?? []
         var votes: [String: Int] = [:]

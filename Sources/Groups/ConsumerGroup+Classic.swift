@@ -123,7 +123,7 @@ extension ConsumerGroup {
         member.ownAssignors = []
         member.classicAssignment = []
         member.isAway = false
-        // What it does not name it has given up before it joined.
+        // A member has given up the partitions that it does not name before it joined.
         let owned = new == predecessor ? Set(subscription.owned, context.topics) : []
         member.assigned.formIntersection(owned)
         member.revoking.formIntersection(owned)
@@ -187,7 +187,7 @@ extension GroupMember {
         (try? ConsumerProtocol.assignment(classicAssignment)) ?? []
     }
 
-    /// What it had when it joined last; it may not have given that up yet.
+    /// The partitions that the member had when it last joined; it may not have given them up yet.
     fileprivate var partitionsAtJoin: [ConsumerProtocol.Partitions] {
         classicSubscription?.owned ?? []
     }

@@ -77,7 +77,7 @@ extension ConsumerGroup {
         match(changed, topics)
         let isOutdated = changed.contains { id in
             guard let topic = topics.topic(id) else {
-                // One that is only not known here stays shared out.
+                // A topic that this broker merely has not heard of stays assigned; only a deleted one is taken away.
                 return sharedTopics[id] != nil && topics.isDeleted(id)
             }
             return sharedTopics[id] != (subscribes(to: topic) ? topic.partitionCount : nil)
@@ -188,7 +188,7 @@ extension ConsumerGroup {
 
     // MARK: Assignors of the members
 
-    /// The one that most members want.
+    /// The assignor that most members ask for.
     var wantedAssignor: String {
         var votes: [String: Int] = [:]
         for member in members.values where !member.assignor.isEmpty {

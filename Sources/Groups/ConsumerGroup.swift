@@ -46,7 +46,7 @@ struct ConsumerGroup: Sendable {
         var members: Set<String> = []
         /// Those who got partitions or joined: they have an epoch that they have not been told.
         var inNewEpoch: Set<String> = []
-        /// Those to be told what they have, if they have a stream.
+        /// The members that are to be told their partitions, if they have a stream.
         var told: Set<String> = []
         /// Those who may have something to give up or to take.
         var unsettled: [String] = []
@@ -187,7 +187,7 @@ struct ConsumerGroup: Sendable {
         subscriptionBytes += change * subscription.byteCount
         var count = subscriptions[subscription] ?? SubscriptionCount()
         if count.members == 0, !subscription.pattern.isEmpty {
-            // It was checked when the member joined.
+            // The pattern was checked when the member joined.
             count.pattern = try? TopicPattern(subscription.pattern)
         }
         count.members += change

@@ -70,7 +70,7 @@ extension QueuePartition {
 
     /// Whether more is to be read, with these records ready.
     func wantsMore(_ survey: Survey, below maxBytes: Int) -> Bool {
-        // Not for each record that is done: a read unpacks whole batches.
+        // A read unpacks whole batches, so it waits until there is room for a thousand records.
         entries.count <= Self.maxEntries - 1_000 && survey.ready.count < 1_000
             && survey.ready.reduce(0) { $0 + (entries[$1].record?.size ?? 0) } < maxBytes
     }

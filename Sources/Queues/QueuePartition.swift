@@ -104,7 +104,7 @@ package struct QueuePartition: Sendable {
     mutating func fit(into start: Offset, _ end: Offset, readAt offset: Offset) {
         missed &+= Int64(forget { $0 < start }) &+ max(0, start - next)
         next = max(next, start)
-        // Only then: others may have been read since the end was there.
+        // Only a read beyond the end proves a loss: records above `end` may have been written and read since.
         if offset > end {
             // An unclean election has cost records, whose offsets others will have.
             entries.removeAll { $0.offset >= end }
@@ -207,7 +207,7 @@ package struct QueuePartition: Sendable {
     ///
     /// - Returns: false if that can't be yet: there is no room, or it is still on its way to the dead-letter topic.
     mutating func redeliver(_ offset: Offset) -> Bool {
-        // It is going to be delivered anyway.
+        // A record that has not been read yet is going to be delivered anyway.
         guard offset < next else { return true }
         let index = place(of: offset)
         if index < entries.count, entries[index].offset == offset {
@@ -239,7 +239,7 @@ extension QueuePartition.Entry {
 }
 
 extension Record {
-    /// About the bytes that it takes.
+    /// Roughly the bytes of memory that the record takes.
     package var size: Int {
         headers.reduce(64 + (key?.readableBytes ?? 0) + (value?.readableBytes ?? 0)) {
             $0 + 32 + $1.name.utf8.count + ($1.value?.readableBytes ?? 0)

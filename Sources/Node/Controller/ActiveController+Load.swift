@@ -50,7 +50,7 @@ extension ActiveController {
         submit { state, now throws(Failure) in
             try state.begin(plan, now: now)
         } completion: { [logger] result in
-            // It will be tried again.
+            // A plan that is refused is worked out again in a later round.
             guard case .success(let moves) = result, !moves.isEmpty else { return }
             let bytes = moves.reduce(0) { $0 + Double($1.bytes) * Double($1.added.count) }
             let names = moves.prefix(10).map { "\($0.topic)-\($0.partition)" }

@@ -51,7 +51,7 @@ struct ProduceDoor: Sendable {
                     }
                     return (request, [])
                 }
-                // Before an error tells whether there is such a topic.
+                // Access is checked first, so that no error tells a stranger whether the topic exists.
                 try authorizer.require(.write, .topic(request.topic), of: caller)
                 let groups = try ReadableRecords.batches(
                     of: request, image: image, partitioner: partitioner)

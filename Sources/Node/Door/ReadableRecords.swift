@@ -82,7 +82,7 @@ enum ReadableRecords {
             while let record = try reader.next() {
                 if record.offset < offset { continue }
                 guard record.byteCount <= Self.maxBytes else {
-                    // It comes first the next time, or else nothing would say why it is missing.
+                    // The answer ends before a record that is too large; the next fetch begins with it, and gets the error.
                     if next != nil { return (records, next) }
                     throw Failure(
                         .messageTooLarge,

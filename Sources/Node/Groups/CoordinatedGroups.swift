@@ -73,7 +73,7 @@ final class CoordinatedGroups: CoordinatedState {
     }
 
     func streamEnded(_ stream: MemberStream, isGone: Bool) {
-        // It may have been told of its end already.
+        // The stream's end may have been handled already.
         guard streams.removeValue(forKey: stream) != nil else { return }
         step(.streamEnded(stream, isGone: isGone))
     }

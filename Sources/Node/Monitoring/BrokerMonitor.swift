@@ -117,7 +117,7 @@ final class BrokerMonitor: Monitor {
         for (place, delay) in measures.loopDelays.sorted(by: { $0.key < $1.key }) {
             samples.add(NodeMetrics.loopDelay, delay, [("loop", "\(place)")])
         }
-        // Also of those that lack nothing, so that a graph shows when that was.
+        // Followers without lag are reported too, so that a graph shows zero and not a gap.
         for broker in metadata.current.brokers.keys.sorted() where broker != configuration.nodeID {
             let lag = measures.followers[broker] ?? ReplicaMeasures.Lag()
             let labels: MetricSamples.Labels = [("follower", "\(broker)")]

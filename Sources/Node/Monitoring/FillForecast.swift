@@ -10,7 +10,7 @@ struct FillForecast: Sendable {
     private static let window = 3_600.0
     /// With less than some minutes measured, one new segment would look like a trend.
     private static let leastWeight = 0.08
-    /// Beyond this nobody plans by it.
+    /// A forecast further ahead than this is of no use for planning.
     private static let horizon = Duration.seconds(365 * 86_400)
 
     mutating func see(free: Int64, now: MonotonicTime) {

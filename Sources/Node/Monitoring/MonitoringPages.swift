@@ -7,7 +7,7 @@ internal import Telemetry
 /// something is so, as load balancers and Kubernetes ask it.
 enum MonitoringPages {
     static func register(_ monitor: any Monitor, in router: inout Router) {
-        // Whoever reads this knows that the process answers.
+        // This page checks nothing: any answer shows that the process is alive.
         router.page("/healthz") { $0.respond(.good) }
         register("/readyz", in: &router) { await monitor.readiness() }
         register("/safe-to-stop", in: &router) { await monitor.safetyOfStop() }

@@ -40,7 +40,7 @@ final class SigningKeySource: Sendable {
             state.withLock { $0.keys = keys }
             return
         }
-        // Whoever can change the keys on their way can be any user.
+        // Keys from another machine need TLS: an attacker who replaced them could sign in as any user.
         guard let url, let host = url.host(),
             url.scheme == "https"
                 || url.scheme == "http" && ["localhost", "127.0.0.1", "::1"].contains(host)

@@ -89,7 +89,7 @@ final class FollowerFeed: @unchecked Sendable {
             if let known { replica.leader?.remove(known) }
             return nil
         }
-        // Of a question that is answered already the follower does not know yet.
+        // A follower repeats a question until the answer has reached it; that is not answered twice.
         let asks = known.map { $0.isAsking || $0.question != word.question } ?? true
         if var refusal = replica.followerFetched(word.fetch) {
             guard asks else { return nil }
@@ -109,7 +109,7 @@ final class FollowerFeed: @unchecked Sendable {
         let toldHighWatermark = partition.fetch.highWatermark
         partition.fetch = word.fetch
         if partition.question == word.question {
-            // It may have told this before it heard of the newer one.
+            // The follower may have sent its high watermark before it received the newer one from here.
             partition.fetch.highWatermark = max(toldHighWatermark, word.fetch.highWatermark)
         }
         partition.question = word.question

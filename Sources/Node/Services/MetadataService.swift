@@ -58,7 +58,7 @@ struct ClusterDescription: Sendable {
     var controller: NodeID?
     /// How long no controller has confirmed this broker: see `BrokerStanding`.
     var unconfirmedMilliseconds: Int64
-    /// Those that serve, by id.
+    /// The brokers that serve, ordered by id.
     var brokers: [BrokerRegistration]
     /// `nil` in place of a topic that there isn't.
     var topics: [(name: String, topic: TopicImage?)] = []

@@ -19,7 +19,7 @@ actor ProducerIDs {
             let allocation = self.allocation ?? Task { [allocate] in try await allocate() }
             self.allocation = allocation
             let result = await allocation.result
-            // Whoever comes back first takes the block for all.
+            // Several tasks wait for one allocation; the first to resume stores the block for all of them.
             guard self.allocation == allocation else { continue }
             self.allocation = nil
             do {

@@ -68,7 +68,7 @@ final class CoordinatedTransactions: CoordinatedState {
                 coordinatorEpoch: log.epoch.rawValue)
             write(marker, of: markers.transactionalID, failures: 0, then: written)
         }
-        // In a turn of its own, also where there are no participants.
+        // This runs in a later turn of the loop, and also ends a transaction that has no participants.
         log.after(.zero, written)
     }
 

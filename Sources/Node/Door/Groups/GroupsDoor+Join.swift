@@ -22,7 +22,7 @@ extension GroupsDoor {
                     releasesAtOnce: request.releasesAtOnce, at: partition)
             case .elsewhere(let broker):
                 var request = request
-                // They are read by the broker that the client has called.
+                // This broker reads the member's records itself, so the coordinator is not asked for them.
                 request.clearRecords()
                 try member.join(request, at: broker, by: peers)
             }

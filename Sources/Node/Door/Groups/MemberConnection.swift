@@ -81,7 +81,7 @@ final class MemberConnection: @unchecked Sendable {
 
     private func attach(_ coordinator: Coordinator) {
         self.coordinator = coordinator
-        // It may have refused the member at once.
+        // The coordinator may have refused the member before it was attached.
         if call.isClosed { detach(isGone: true) }
     }
 

@@ -351,7 +351,7 @@ final class MemberRecords: @unchecked Sendable {
     /// Sends what is ready, as far as the client takes it.
     func send() {
         while call.isWritable, let reading = ready.popFirst() {
-            // It may have gone to another member.
+            // The partition may have gone to another member meanwhile.
             guard case .ready(let piece) = reading.phase else { continue }
             enter(.idle, reading)
             // With another epoch the client could not commit: the records are read again.
@@ -362,7 +362,7 @@ final class MemberRecords: @unchecked Sendable {
                 reading.position = max(reading.position ?? 0, piece.next ?? 0)
                 reading.lastEpoch = piece.lastEpoch ?? reading.lastEpoch
             }
-            // In a later turn of the loop: one long log must not hold it.
+            // Reading goes on in a later turn, so that one long log does not hold up the event loop.
             eventLoop.assumeIsolated().execute { self.proceed(reading) }
         }
         resumeThosePaused()

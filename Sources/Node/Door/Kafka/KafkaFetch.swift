@@ -95,7 +95,7 @@ final class KafkaFetch: @unchecked Sendable {
         call.exchange.onCancel = { self.cancel() }
         if partitions.standing().isFenced { session.doubtAll() } else { session.doubtFollowers() }
         if let only = session.only {
-            // It is read and waited for in one.
+            // A single partition needs no watch, because its read does the waiting too.
             only.watch?.cancel()
             only.watch = nil
             _ = session.takeDue()
@@ -317,7 +317,7 @@ final class KafkaFetch: @unchecked Sendable {
         phase = .reading
         call.exchange.idleTime += .nanoseconds((call.eventLoop.now - idleSince).nanoseconds)
         session.onWake = nil
-        // In a later turn of the loop, since others may have news in this one.
+        // The fetch goes on in a later turn of the loop, since other partitions may have news in this one.
         call.eventLoop.execute { self.goOn() }
     }
 

@@ -31,7 +31,7 @@ final class KafkaFetchSession: @unchecked Sendable {
     private var usesTopicIDs = false
     private var isolation = ReadIsolation.uncommitted
     private var parts: [KafkaFetchPart.Key: KafkaFetchPart] = [:]
-    /// Those that the next fetch reads.
+    /// The partitions that the next fetch reads.
     private var due: [KafkaFetchPart] = []
     /// Those whose replica here follows: it may lose touch with its leader, and not hear of what comes.
     private var watchedAtFollowers: [KafkaFetchPart] = []

@@ -94,7 +94,7 @@ struct KafkaMetadata: Sendable {
         }
         var topic = Response.Topic(name: wanted.name, topicID: wanted.topicID)
         if service.standing().isFenced {
-            // It may not have heard of the topic yet.
+            // A fenced broker may not have heard of the topic yet, so the client is told to try again.
             topic.error = .leaderNotAvailable
         } else if let name = wanted.name {
             topic.error =

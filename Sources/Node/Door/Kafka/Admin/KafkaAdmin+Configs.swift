@@ -248,7 +248,7 @@ private struct NamedResource {
         }
     }
 
-    /// What access rules know it as.
+    /// The resource whose access rules protect these configs.
     var protected: AccessResource { if case .topic = resource { .topic(name) } else { .cluster } }
 
     var wireType: WireConfigResourceType {

@@ -59,7 +59,7 @@ extension KafkaAdmin {
             named.partitions = topic.partitions
             return named
         }
-        // To leave out the topics means all, and to name none means none.
+        // In Kafka's request a null list of topics means all of them, and an empty list means none.
         if request.topics != nil, wire.topics.isEmpty { return [] }
         if request.electionType == 1 {
             wire.electionType = .unclean

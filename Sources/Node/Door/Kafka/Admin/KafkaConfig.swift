@@ -25,7 +25,7 @@ struct KafkaConfig {
     }
 
     var name: String
-    /// The one in force, and then those that would be if there were none before them.
+    /// The value in force, followed by the values that it overrides, in order of precedence.
     var values: [Value]
     var isReadOnly = false
     var form: ValueForm?

@@ -89,7 +89,7 @@ extension KafkaGroups {
         let members = isOne ? [alone] : request.members
         let parts: ServiceCall<[Result<GroupAnswer, Failure>]> = call.forService { result in
             let errors = ((try? result.get()) ?? []).map(\.groupError)
-            // Whoever is not the coordinator knows nothing of the members.
+            // An error about the coordinator or about access concerns the whole request, not single members.
             let error = errors.compactMap(\.self).first {
                 isOne || $0.isAboutCoordinator || $0 == .groupAuthorizationFailed
             }

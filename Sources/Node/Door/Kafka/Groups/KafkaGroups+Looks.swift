@@ -63,7 +63,7 @@ extension KafkaGroups {
         }
     }
 
-    /// What one answer has room for.
+    /// The descriptions, as far as one answer has room for them.
     private static func fitting(_ descriptions: [Description]) -> [Description] {
         var room = mostDescribedBytes
         return descriptions.map { description in
