@@ -5,6 +5,7 @@
 #
 # It needs curl and jq, and ends when the connection does.
 set -euo pipefail
+[ $# -eq 3 ] || { echo "usage: $0 HOST:PORT GROUP TOPIC" >&2; exit 2; }
 address=$1 group=$2 topic=$3
 member=$(cat /proc/sys/kernel/random/uuid)
 
@@ -18,7 +19,8 @@ call() {
 # The stream is what keeps this member in the group. It brings an event a line.
 exec 3< <(call Join "$(jq -nc --arg group "$group" --arg topic "$topic" --arg member "$member" \
     '{$group, memberId: $member, topics: [$topic], records: {}}')")
-trap 'call Leave "{\"group\": \"$group\", \"memberId\": \"$member\"}" >/dev/null' EXIT
+# Ctrl-C ends the stream too. The member has left then, and the broker refuses this call.
+trap 'call Leave "{\"group\": \"$group\", \"memberId\": \"$member\"}" &>/dev/null || true' EXIT
 trap exit INT TERM
 
 while read -r event <&3; do

@@ -11,6 +11,9 @@ import uuid
 
 import grpc
 
+if len(sys.argv) < 4:
+    sys.exit(__doc__)
+
 # The folder with the .proto files, from which grpcio-tools makes the classes that are used here.
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 proto, services = grpc.protos_and_services("millrace/v1/queues.proto")

@@ -5,6 +5,7 @@
 #
 # It needs curl and jq, and ends when a call fails.
 set -euo pipefail
+[ $# -eq 3 ] || { echo "usage: $0 HOST:PORT GROUP TOPIC" >&2; exit 2; }
 address=$1
 worker=$(jq -nc --arg group "$2" --arg worker "$(cat /proc/sys/kernel/random/uuid)" '{$group, $worker}')
 
