@@ -1,0 +1,155 @@
+// One record: decoded, as a call for curl, and on a page of its own. Also the dialog that writes one.
+
+import { change, checkResults, command, curl } from "./api.js";
+import { askForChange } from "./dialogs.js";
+import { address, bytes, clock, instant, number, pairs, plural, quoted } from "./format.js";
+import { commands, copyButton, empty, faint, field, h, heading, link, note, when } from "./view.js";
+
+const rawBytes = (payload) => Uint8Array.from(atob(payload.bytes), (character) => character.charCodeAt(0));
+const hex = (value, digits = 2) => value.toString(16).padStart(digits, "0");
+
+/** Payloads beyond this many characters or bytes are cut on the screen, so that a large record does not stall the page. */
+const shownLimit = 65536;
+
+/** A payload in one short line. */
+export function snippet(payload) {
+  if (!payload) return "";
+  if (payload.bytes === undefined) return (payload.text ?? "").slice(0, 400);
+  return `0x${[...rawBytes({ bytes: payload.bytes.slice(0, 64) })].map((byte) => hex(byte)).join("")}`;
+}
+
+/** The record at an offset or the first one after it, as a hit of Broker/Search, if there is one. */
+export async function readRecord(page, topic, partition, offset, maxHitBytes) {
+  const { hits = [] } = await page.call("Broker/Search", { topic, partition, fromOffset: offset, maxHits: 1, maxHitBytes });
+  return hits[0];
+}
+
+/** Indents JSON token by token, as parsing it would round large numbers and drop repeated names. */
+function indentedJSON(text) {
+  try {
+    if (!/^\s*[[{]/.test(text)) return undefined;
+    JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  const tokens = text.match(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g);
+  if (tokens.length > 5000) return undefined;
+  let depth = 0;
+  const newLine = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
+  return tokens.map((token, index) => {
+    if (token === "{" || token === "[") return depth++, token + newLine();
+    if (token === "}" || token === "]") return depth--, newLine() + token;
+    if (token === ",") return token + newLine();
+    if (token === ":") return ": ";
+    if (tokens[index + 1] === ":") return h("span.toned.accent", token);
+    return token.startsWith('"') ? token : h("span.toned.second", token);
+  });
+}
+
+function hexDump(data) {
+  const lines = [];
+  for (let at = 0; at < Math.min(data.length, shownLimit / 16); at += 16) {
+    const some = [...data.subarray(at, at + 16)];
+    const characters = some.map((byte) => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
+    lines.push(`${hex(at, 4)}  ${some.map((byte) => hex(byte)).join(" ").padEnd(47)}  ${characters}`);
+  }
+  return lines.join("\n") + (data.length > shownLimit / 16 ? "\n…" : "");
+}
+
+/** What binary data may be, by the habits of Kafka's serializers. */
+function guessOf(data) {
+  const view = new DataView(data.buffer);
+  if (data.length === 4) return `binary, as an integer ${view.getInt32(0)}`;
+  if (data.length === 8) return `binary, as an integer ${view.getBigInt64(0)}`;
+  return data.length > 5 && data[0] === 0 ? `binary, perhaps of the schema ${view.getUint32(1)}` : "binary";
+}
+
+function decoded(payload) {
+  const text = payload.text ?? "";
+  const data = payload.bytes === undefined ? new TextEncoder().encode(text) : rawBytes(payload);
+  // Small numbers are valid UTF-8, too, but text has no zero bytes.
+  if (payload.bytes !== undefined || text.includes("\0")) return [guessOf(data), data.length, hexDump(data)];
+  if (text.length > shownLimit) return ["text", data.length, `${text.slice(0, shownLimit)}…`];
+  const json = indentedJSON(text);
+  return [json ? "JSON" : "text", data.length, json ?? text];
+}
+
+function payloadView(title, payload, absent) {
+  if (!payload) return h("section", h("h3", `${title} · ${absent}`));
+  const [kind, size, content] = decoded(payload);
+  return h("section", h("h3", `${title} · ${kind} · ${bytes(size)}`), size > 0 && h("pre", { tabindex: 0 }, content));
+}
+
+/** All of a record. `isWhole` says that nothing of it was cut off, so that it can be written again. */
+export function recordView(topic, partition, record, isWhole) {
+  const { key, value, headers = [], offset, timestamp } = record;
+  const place = address(["records", topic, partition, offset]);
+  return h("div.record.stack",
+    h("p.small.faint", h("a", { href: place }, `Partition ${partition}, offset ${offset}`), ` · ${instant(timestamp)}`),
+    !isWhole && note("plain", h("p", "This is only the beginning of a large record. ",
+      location.hash === place ? "The command below shows all of it." : h("a", { href: place }, "Open all of it."))),
+    payloadView("Key", key, "none"),
+    payloadView("Value", value, "none, which deletes the key in a compacted topic"),
+    headers.length > 0 && h("section", h("h3", plural(headers.length, "header")), h("pre", { tabindex: 0 },
+      headers.slice(0, 500).map((header) => [h("span.toned.accent", header.name), ": ", header.value?.text ?? snippet(header.value), "\n"]))),
+    h("div.row",
+      copyButton("Copy as curl: read", () => curl("Broker/Search", {
+        topic, partition, fromOffset: offset, toOffset: String(BigInt(offset) + 1n), maxHitBytes: 1048576,
+      })),
+      isWhole && copyButton("Copy as curl: write again", () => curl("Broker/Produce", { topic, records: [{ key, value, headers }] })),
+      isWhole && value && copyButton(value.bytes ? "Copy value as base64" : "Copy value", () => value.bytes ?? value.text ?? "")));
+}
+
+export function recordPage(page, topic, partitionText, offset) {
+  if (!/^\d+$/.test(partitionText) || !/^\d+$/.test(offset)) throw new Error("A partition and an offset are numbers.");
+  const partition = number(partitionText);
+  // A record never changes, so it is read until it is there, and no more after that.
+  const source = page.poll(async (known) => {
+    if (known?.record?.offset === offset) return known;
+    const hit = await readRecord(page, topic, partition, offset, 1048576);
+    return { ...hit, view: hit?.record.offset === offset && recordView(topic, partition, hit.record, !hit.truncated) };
+  });
+  return () => [
+    heading(`Offset ${offset} of partition ${partition}`, {
+      above: [link(["records"], "Records"), faint(" / "), link(["records", topic], topic)],
+      below: source.value?.view && `Written ${clock(source.value.record.timestamp, "millisecond")}`,
+    }),
+    h("section.card", when(source, ({ view, record }) => view || empty("There is no record at this offset",
+      record ? "It was deleted or aborted, or the offset marks the end of a transaction." : "It has not been written, or not been committed.",
+      record && link(["records", topic, partition, record.offset], `The next one is at ${record.offset}`)))),
+    commands(command("consume", [topic], { partition, offset, "max-messages": 1, format: "json" })),
+  ];
+}
+
+export function produceRecord(page, topic) {
+  const headersOf = (text) => pairs(text).map(([name, value = ""]) => [name, value]);
+  askForChange(page, {
+    title: `Write a record to ${topic.name}`,
+    action: "Write record",
+    fields: () => [
+      h("div.fields",
+        field("Key", "key", { id: "new-key", placeholder: "none" }),
+        field("Partition", "partition", { id: "new-partition", type: "number", min: 0, placeholder: "by the key" })),
+      field("Value", "value", { rows: 5 }),
+      field("Headers", "headers", { rows: 2, placeholder: "name=value", hint: "One in each line." }),
+    ],
+    command: ({ key, value = "", partition, headers }) => `printf '%s\\n' ${quoted(JSON.stringify({ value }))} | ${
+      command("produce", [topic.name], { input: "json", key, partition, header: headersOf(headers).map((pair) => pair.join("=")) })}`,
+    preview({ key, value, partition }) {
+      const last = topic.partitions.length - 1;
+      if (partition && !topic.partitions[partition]) throw new Error(`The topic has the partitions 0 to ${last}.`);
+      const place = partition ? `partition ${partition}` : key ? "the partition of its key" : "any partition";
+      const [kind, size] = decoded({ text: value });
+      return { text: h("p", size ? `Appends ${bytes(size)} of ${kind}` : "Appends an empty value", ` to ${place}.`) };
+    },
+    async perform({ key, value, partition, headers }) {
+      const record = {
+        key: key ? { text: key } : undefined, value: { text: value },
+        headers: headersOf(headers).map(([name, text]) => ({ name, value: { text } })),
+      };
+      const request = { topic: topic.name, partition: partition ? number(partition) : undefined, records: [record] };
+      const [result] = checkResults(await change("Broker/Produce", request));
+      return `Written to partition ${result.partition} at offset ${result.baseOffset}`;
+    },
+  });
+}

@@ -1,0 +1,307 @@
+// The records of a topic: the newest ones as they come, or those that a search in the brokers finds.
+
+import { command, describeTopic, inParallel, width } from "./api.js";
+import { meter } from "./charts.js";
+import {
+  byName, bytes, clock, count, duration, instant, number, parseTime, plural, portableTime, ranges, splitPair, sum,
+} from "./format.js";
+import { produceRecord, recordView, snippet } from "./record.js";
+import {
+  badge, button, card, commands, empty, faint, field, filterBox, h, heading, link, matchesFilter, note, paged, problem,
+  table, valuesOf, when,
+} from "./view.js";
+
+/** So many records are in the tail, and after so many hits a search waits to be asked for more. */
+const tailLength = 50;
+const hitsAtOnce = 100;
+const conditions = ["text", "key", "header", "json", "from", "to"];
+
+export function chooseTopicPage(page) {
+  const topics = page.poll(async () => {
+    const { topics: all = [] } = await page.call("Broker/Metadata");
+    return all.filter((topic) => !topic.isInternal).sort((a, b) => byName(a.name, b.name));
+  }, (all) => (all.length > 500 ? 60000 : 5000));
+
+  function list(all) {
+    if (all.length === 0) return empty("No topics yet", "Records are kept in topics.", link(["topics"], "Go to Topics"));
+    const { rows, pager } = paged(page, all.filter((topic) => matchesFilter(page, topic.name)));
+    if (rows.length === 0) return empty("No topic has such a name");
+    return [table([
+      ["Topic", ({ name }) => link(["records", name], name), "name"],
+      ["Partitions", ({ partitions }) => count(partitions?.length), "number"],
+    ], rows, ({ name }) => name), pager];
+  }
+
+  return () => [
+    heading("Records", { below: "Choose a topic to watch its records, to search them, or to write one." }),
+    h("section.card", h("header", filterBox(page, "Filter topics")), when(topics, list)),
+    commands(command("topic list")),
+  ];
+}
+
+export function recordsPage(page, name) {
+  const metadata = page.poll(() => describeTopic(page.call, name), 10000);
+  const isSearch = conditions.some((condition) => page.query[condition]);
+  const results = (isSearch ? search : tail)(page, name);
+  return () => [
+    heading(name, {
+      above: link(["records"], "Records"),
+      actions: metadata.value && [
+        h("a.button", { href: `#/topics/${encodeURIComponent(name)}` }, "Topic"),
+        button("Write a record", () => produceRecord(page, metadata.value)),
+      ],
+    }),
+    searchForm(page, isSearch),
+    results(),
+  ];
+}
+
+function searchForm(page, isSearch) {
+  const { query } = page;
+  function submit(event) {
+    event.preventDefault();
+    const values = valuesOf(event.target);
+    page.go(page.path, { ...values, from: portableTime(values.from), to: portableTime(values.to) });
+  }
+  const box = (label, name, placeholder, more) => field(label, name, { value: query[name], placeholder, ...more });
+  return h("form.card.search", { role: "search", onsubmit: submit },
+    box("Text", "text", "anywhere in the key or the value", { "data-shortcut": true }),
+    box("Key", "key", "the whole key"),
+    box("Header", "header", "name or name=value"),
+    box("JSON path", "json", "items[*].sku=42"),
+    box("From", "from", "-15m or 14:02"),
+    box("Until", "to", "2026-12-19 18:30"),
+    box("Partition", "partition", "all", { type: "number", min: 0 }),
+    h("div.row", h("button.primary", { id: "search" }, "Search"),
+      isSearch && button("Clear", () => page.go(page.path, { partition: query.partition }))));
+}
+
+/** The numbers of the partitions that the address asks for. */
+async function partitionsOf(page, name) {
+  const all = (await describeTopic(page.call, name)).partitions.map(({ partition }) => partition);
+  const { partition } = page.query;
+  if (!partition) return all;
+  if (!all.includes(number(partition))) throw new Error(`The topic has the partitions ${ranges(all)}.`);
+  return [number(partition)];
+}
+
+const byTime = (a, b) => a.record.timestamp - b.record.timestamp || a.partition - b.partition || a.record.offset - b.record.offset;
+const placeOf = ({ partition, record }) => `${partition}:${record.offset}`;
+
+/** Tells of partitions that could not be read, from a map of their numbers to errors. */
+function failureNote(failures) {
+  const [first] = failures.values();
+  return first && first.status !== 0 && h("div.above", note("warn", h("p",
+    h("strong", `Records of ${failures.size > 1 ? "the partitions" : "partition"} ${ranges([...failures.keys()])} are missing here: `),
+    first.message)));
+}
+
+function tail(page, topic) {
+  const ends = new Map();
+  const failures = new Map();
+  const opened = new Set();
+  let isPaused = false;
+  let partitions, rounds = 0;
+
+  // Each round reads only the newest records of each partition, so that a busy topic costs no more than a quiet one.
+  async function readNewest(partition) {
+    const most = Math.max(3, Math.min(tailLength, Math.ceil(400 / partitions.length)));
+    const latest = { topic, partition, latest: true, isolation: "ISOLATION_READ_COMMITTED" };
+    try {
+      const end = number((await page.call("Broker/ListOffsets", latest, { timeout: 3000 })).offset);
+      const known = ends.get(partition) ?? 0;
+      const fromOffset = Math.max(known <= end ? known : 0, end - most);
+      const request = { topic, partition, fromOffset, toOffset: end, maxHits: most };
+      const { hits = [], nextOffset = end } = fromOffset < end ? await page.call("Broker/Search", request, { timeout: 3000 }) : {};
+      ends.set(partition, number(nextOffset));
+      failures.delete(partition);
+      return hits.map((hit) => ({ ...hit, partition }));
+    } catch (error) {
+      if (error.isDenied) throw error;
+      failures.set(partition, error);
+      return [];
+    }
+  }
+
+  // The list stands still while somebody reads a record or selects text in it.
+  const isHeld = () => opened.size > 0 || !getSelection().isCollapsed || document.activeElement.matches(".records :focus-visible");
+  let newest = [];
+  const source = page.poll(async (shown) => {
+    if (shown && (isPaused || isHeld())) return shown;
+    if (rounds++ % 10 === 0 || !partitions || failures.size > 0) partitions = await partitionsOf(page, topic);
+    const all = [...newest, ...(await inParallel(partitions, readNewest)).flat()];
+    newest = [...new Map(all.map((hit) => [placeOf(hit), hit])).values()].sort(byTime).reverse().slice(0, tailLength);
+    return shown && (isPaused || isHeld()) ? shown : newest;
+  }, 1000);
+
+  function togglePause() {
+    isPaused = !isPaused;
+    page.redraw();
+  }
+
+  return () => [
+    card("Newest records",
+      source.value && h("div.row",
+        isPaused ? badge("plain", "paused") : isHeld() ? badge("plain", "waits while you read") : !source.error && badge("good", "live"),
+        button(isPaused ? "Resume" : "Pause", togglePause, "small")),
+      failureNote(failures),
+      when(source, (hits) => (hits.length > 0 ? recordList(page, topic, hits, opened)
+        : empty("No records yet", "They appear here as soon as they are written.")))),
+    commands(command("consume", [topic], { partition: page.query.partition, "read-committed": true, format: "json" })),
+  ];
+}
+
+/** The conditions of the address, as Broker/Search takes them. */
+function searchRequest({ text, key, header = "", json = "", from, to }) {
+  const [headerName, headerValue] = splitPair(header);
+  // A name in a JSON path may hold an equals sign between brackets.
+  const [, jsonPath, jsonValue] = json.match(/^((?:\["(?:[^"\\]|\\.)*"\]|[^=])*)(?:=(.*))?$/s);
+  return {
+    text, key: key ? { text: key } : undefined, jsonPath, jsonValue,
+    headerName, headerValue: headerValue === undefined ? undefined : { text: headerValue },
+    fromTime: from ? parseTime(from) : undefined, toTime: to ? parseTime(to) : undefined,
+  };
+}
+
+/** A search in all partitions. Each call looks through a part of one partition, and the partitions take turns. */
+class Search {
+  hits = [];
+  failures = new Map();
+  /** For each partition where it goes on, and how many bytes it has looked through and has left. */
+  cursors = [];
+  waiting = [];
+  limit = 0;
+  milliseconds = 0;
+  isRunning = false;
+  error = undefined;
+
+  constructor(page, topic) {
+    this.page = page;
+    this.topic = topic;
+  }
+
+  /** Begins the search, or goes on with it, until it has another lot of hits. */
+  async run() {
+    const start = performance.now();
+    [this.isRunning, this.error, this.limit] = [true, undefined, this.hits.length + hitsAtOnce];
+    this.page.redraw();
+    try {
+      this.request ??= searchRequest(this.page.query);
+      if (this.cursors.length === 0) this.cursors = (await partitionsOf(this.page, this.topic)).map((partition) => ({ partition }));
+      this.failures.clear();
+      this.waiting = this.cursors.filter((cursor) => !cursor.isDone);
+      await Promise.all(Array.from({ length: width }, () => this.#work()));
+    } catch (error) {
+      this.error = error;
+    }
+    this.isRunning = false;
+    this.milliseconds += performance.now() - start;
+    this.page.redraw();
+  }
+
+  stop() {
+    this.limit = 0;
+  }
+
+  async #work() {
+    while (this.waiting.length > 0 && this.hits.length < this.limit && !this.page.signal.aborted) {
+      const cursor = this.waiting.shift();
+      const { partition, fromOffset, toOffset } = cursor;
+      // A partition with many hits leaves room for those of the others.
+      const maxHits = Math.max(5, Math.ceil(hitsAtOnce / this.cursors.length));
+      try {
+        const answer = await this.page.call("Broker/Search", { ...this.request, topic: this.topic, partition, fromOffset, toOffset, maxHits });
+        this.hits.push(...(answer.hits ?? []).map((hit) => ({ ...hit, partition })));
+        Object.assign(cursor, {
+          fromOffset: answer.nextOffset, toOffset: answer.endOffset, isDone: answer.nextOffset === undefined,
+          scanned: number(cursor.scanned) + number(answer.scannedBytes), remaining: number(answer.remainingBytes),
+        });
+        if (!cursor.isDone) this.waiting.push(cursor);
+      } catch (error) {
+        this.failures.set(partition, error);
+        // These would be the same in every partition.
+        if (error.isDenied || error.status === 400 || error.status === 0) {
+          this.error = error;
+          this.stop();
+        }
+      }
+      this.page.redraw();
+    }
+  }
+
+  get isComplete() {
+    return this.cursors.length > 0 && this.cursors.every((cursor) => cursor.isDone);
+  }
+
+  get scanned() {
+    return sum(this.cursors, (cursor) => cursor.scanned);
+  }
+
+  /** From 0 to 1. Partitions that were not asked yet count as if they were as large as the others. */
+  get progress() {
+    if (this.isComplete) return 1;
+    const asked = this.cursors.filter((cursor) => cursor.scanned !== undefined);
+    const total = this.scanned + sum(asked, (cursor) => (cursor.isDone ? 0 : cursor.remaining));
+    return total > 0 ? (this.scanned / total) * (asked.length / this.cursors.length) : 0;
+  }
+}
+
+function search(page, topic) {
+  const state = new Search(page, topic);
+  const opened = new Set();
+  state.run();
+
+  function status() {
+    const looked = `${bytes(state.scanned)} in ${plural(state.cursors.length, "partition")}`;
+    if (state.isRunning) return `Searching: ${Math.floor(100 * state.progress)}%, ${looked}`;
+    if (state.isComplete) return `Looked through ${looked} in ${duration(Math.max(100, state.milliseconds))}`;
+    return `Stopped at ${Math.floor(100 * state.progress)}%, after ${looked}`;
+  }
+
+  return () => {
+    const { request = {}, hits, isRunning, isComplete, error } = state;
+    const { text, key, header, json, partition } = page.query;
+    return [
+      card(isComplete ? plural(hits.length, "hit") : `${plural(hits.length, "hit")} so far`,
+        h("div.row", h("span.small.faint", status()), !isComplete &&
+          (isRunning ? button("Stop", () => state.stop(), "small") : button("Go on", () => state.run(), "small"))),
+        !isComplete && h("div.above", meter("Progress of the search", state.progress)),
+        error ? h("div.above", problem(error)) : failureNote(state.failures),
+        hits.length > 0 && recordList(page, topic, hits.toSorted(byTime), opened),
+        hits.length === 0 && isComplete && empty("No record matches", "All conditions have to hold, and upper and lower case differ.")),
+      commands(command("search", [topic], {
+        text, key, header, json, partition,
+        "from-time": request.fromTime && instant(request.fromTime), "to-time": request.toTime && instant(request.toTime),
+      })),
+    ];
+  };
+}
+
+/** A payload in one line, in which the text that was searched for is marked and in sight. */
+function marked(payload, needle) {
+  const at = needle ? (payload?.text?.indexOf(needle) ?? -1) : -1;
+  if (at < 0) return snippet(payload);
+  const start = at > 50 ? at - 30 : 0;
+  const end = at + needle.length;
+  return [start > 0 && "…", payload.text.slice(start, at), h("mark", needle), payload.text.slice(end, end + 300)];
+}
+
+/** Records in lines that open. `opened` has the places of those that are open. */
+function recordList(page, topic, hits, opened) {
+  return h("ol.records", hits.map((hit) => {
+    const { partition, record, truncated } = hit;
+    const place = placeOf(hit);
+    function toggle({ target }) {
+      if (target.open) opened.add(place);
+      else opened.delete(place);
+      page.redraw();
+    }
+    return h("li", { key: place }, h("details", { ontoggle: toggle },
+      h("summary.mono",
+        faint(clock(record.timestamp, "millisecond")),
+        h("span.faint", { title: `Partition ${partition}, offset ${record.offset}` }, place),
+        h("span.toned.accent", marked(record.key, page.query.text)),
+        record.value ? h("span", marked(record.value, page.query.text)) : faint("no value")),
+      opened.has(place) && recordView(topic, partition, record, !truncated)));
+  }));
+}
