@@ -1,9 +1,9 @@
 // Access: who may do what, and why somebody may or may not do something.
 
 import { command, isSignedIn, session } from "./api.js";
-import { byName, capitalized, count, rate } from "./format.js";
+import { byName, capitalized, clock, count, rate } from "./format.js";
 import {
-  badge, card, commands, empty, faint, field, filterBox, h, heading, matchesFilter, note, paged, prose, table, valuesOf, when,
+  badge, card, commands, empty, faint, field, filterBox, h, heading, matchesFilter, note, paged, table, valuesOf, when,
 } from "./view.js";
 
 const operations = [
@@ -19,6 +19,7 @@ const modes = {
 export function accessPage(page) {
   const access = page.poll(async () =>
     ({ rules: [], credentials: [], roles: [], quotas: [], ...await page.call("Access/DescribeAccess") }), 10000);
+  const denials = page.poll(async () => (await page.call("Access/DescribeDenials")).denials ?? [], 5000);
   const { caller } = session;
   const { user, operation = "read", type = "topic", name, host } = page.query;
   const isAsked = user && (name || type === "cluster");
@@ -44,6 +45,7 @@ export function accessPage(page) {
       h("div", { role: "status" },
         user && !isAsked && note("plain", h("p", `Give the name of the ${type}.`)),
         answer && when(answer, (found) => explanation(question, found))))),
+    !denials.error?.isDenied && card("Denied lately", h("span.small.faint", "at this broker"), when(denials, (found) => denialList(page, found))),
     when(access, (found) => [
       card("Rules", found.rules.length > 0 && filterBox(page, "Filter rules"), ruleTable(page, found.rules)),
       h("div.cards", card("Users", null, userTable(page, found)), card("Quotas", null, quotaTable(page, found.quotas))),
@@ -54,13 +56,26 @@ export function accessPage(page) {
   ];
 }
 
+/** A reason, with the command at its end set apart. */
+function reasonText(reason) {
+  const [, why, remedy] = reason.match(/^(.*?)(millrace acl .*)?$/s);
+  return [capitalized(why), remedy && h("code", remedy)];
+}
+
+function denialList(page, denials) {
+  if (denials.length === 0) return h("p.faint", "This broker has denied nothing since it started.");
+  const { rows, pager } = paged(page, denials, "denials", 5);
+  return [h("ol.timeline", rows.map(({ timestamp, host, event, reason = "" }) =>
+    h("li", { key: `${timestamp} ${reason}`, class: event === "denied" ? "bad" : "warn" },
+      h("p", reasonText(reason)),
+      h("p.small.faint", [clock(timestamp), event, host && `from ${host}`].filter(Boolean).join(" · "))))), pager];
+}
+
 function explanation({ user, operation, resourceType, resourceName }, { allowed, reason = "", authorization }) {
   const thing = resourceType === "cluster" ? "the cluster" : `the ${resourceType} ${resourceName}`;
-  // A denial ends with the command that would end it.
-  const [, why, remedy] = reason.match(/^(.*?)(millrace acl .*)?$/s);
   return note(allowed ? "good" : "bad",
     h("p", h("strong", `${allowed ? "Allowed" : "Denied"}: ${user} may ${allowed ? "" : "not "}${operation} ${thing}`)),
-    h("p", prose(capitalized(why)), remedy && h("code", remedy)),
+    h("p", reasonText(reason)),
     !allowed && authorization !== "enforce" && h("p.faint", "This is what the rules say. This broker does not enforce them."));
 }
 

@@ -20,18 +20,22 @@ function roundUp(value) {
   return [1, 2, 3, 4, 6, 8, 10].find((step) => step * power >= value) * power;
 }
 
+/** The times at the edges of a chart. A young history grows from the right, and is not stretched. */
+const spanOf = (samples) => [Math.min(samples[0].time, samples.at(-1).time - 20000), samples.at(-1).time];
+
 /** A line and the area below it, in a box of 100 by 100. A time without samples stays blank. */
 function curve(samples, name, tone, top) {
-  const [start, end] = [samples[0].time, samples.at(-1).time];
+  const [start, end] = spanOf(samples);
   const runs = [];
   samples.forEach((sample, index) => {
     if (index === 0 || sample.time - samples[index - 1].time > 65000) runs.push([]);
-    const x = end > start ? (100 * (sample.time - start)) / (end - start) : 100;
+    const x = (100 * (sample.time - start)) / (end - start);
     runs.at(-1).push([x.toFixed(2), (100 - (100 * sample[name]) / top).toFixed(2)]);
   });
   return h("g", { class: tone },
     h("path.area", { d: runs.map((run) => `M${run[0][0]},100L${run.join("L")}V100Z`).join("") }),
-    h("path.line", { d: runs.map((run) => `M${run[0]}L${run.join("L")}`).join("") }));
+    h("path.line", { d: runs.map((run) => `M${run[0]}L${run.join("L")}`).join("") }),
+    h("path.line.now", { d: `M${runs.at(-1).at(-1)}h0` }));
 }
 
 const box = { viewBox: "0 0 100 100", preserveAspectRatio: "none" };
@@ -45,11 +49,11 @@ export function chart(label, samples, series, format, least) {
     h("div.scale", [top, top / 2, 0].map((value) => h("span", format(value)))),
     h("svg", box, h("path.grid", { d: "M0,0H100M0,50H100M0,100H100" }),
       lines.map(([name, tone]) => curve(samples, name, tone, top))),
-    h("div.times", h("span", clock(samples[0].time)), h("span", clock(samples.at(-1).time))));
+    h("div.times", spanOf(samples).map((time) => h("span", clock(time)))));
 }
 
 export function sparkline(samples, name, tone, least) {
-  if (samples.length < 2) return null;
+  if (samples.length === 0) return null;
   const top = Math.max(least, largest(samples, (sample) => sample[name]));
   return h("svg.spark", { ...box, "aria-hidden": "true" }, curve(samples, name, tone, top));
 }

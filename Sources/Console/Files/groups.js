@@ -85,6 +85,9 @@ export function groupsPage(page) {
     ];
   }
 
+  let timer;
+  page.onQuery = () => (clearTimeout(timer), (timer = setTimeout(page.refresh, 250)));
+
   return () => [
     heading("Groups", { below: "Lag is how long the oldest unread record has waited.", actions: filterBox(page, "Filter groups") }),
     card("Consumer groups", null, when(source, list)),
@@ -95,7 +98,8 @@ export function groupsPage(page) {
 
 const placeOf = ({ topic, partition }) => `${topic}/${partition}`;
 const positionOf = (partition) => partition.committedOffset ?? partition.logStartOffset;
-const memberName = (member) => member.instanceId || [member.clientId, member.memberId.slice(-6)].filter(Boolean).join(" ");
+/** A member by its instance, or else by its client and the end of its id, in which Kafka's clients differ. */
+const memberName = ({ instanceId, clientId, memberId }) => instanceId || (clientId ? `${clientId} …${memberId.slice(-6)}` : memberId);
 
 export function groupPage(page, name) {
   const shownOf = (group) => paged(page, group.partitions, "page", 24);
@@ -120,7 +124,7 @@ export function groupPage(page, name) {
     const { record } = nextRecords.get(placeOf(partition)) ?? {};
     if (!record) return faint(number(partition.lag) ? "–" : "at the end");
     return link(["records", partition.topic, partition.partition, record.offset], h("span.mono",
-      faint(clock(record.timestamp)), " ", h("span.toned.accent", snippet(record.key)), " ", snippet(record.value)));
+      h("span.faint.optional", clock(record.timestamp), " "), h("span.toned.accent", snippet(record.key)), " ", snippet(record.value)));
   }
 
   function partitionTable(group) {

@@ -67,10 +67,12 @@ class Page {
         this.redraw();
         // What was asked for before a change may not show the change yet.
         if (refreshes !== this.#refreshes) continue;
-        const wanted = typeof interval === "function" ? interval(source.value) : interval;
         // Each denial is written to the broker's log, so a call that was denied is seldom repeated.
-        const pause = source.error?.isDenied ? 60000 : source.error ? 2000 : wanted;
-        await this.#sleep(Math.max(pause, Math.min(3 * (performance.now() - start), 10000)));
+        if (source.error) await this.#sleep(source.error.isDenied ? 60000 : 2000);
+        else {
+          const wanted = typeof interval === "function" ? interval(source.value) : interval;
+          await this.#sleep(Math.max(wanted, Math.min(2 * (performance.now() - start), 10000)));
+        }
         while (document.hidden && !this.signal.aborted) await this.#sleep(60000);
       }
     })();

@@ -17,7 +17,7 @@ export function nodesPage(page) {
   return () => [
     heading("Nodes", { below: load.value?.balancing ?? "\u00a0" }),
     when(own, ({ brokers = [], quorum: view }) => [
-      h("div.cards", brokers.map((broker) =>
+      h("div.stack", brokers.map((broker) =>
         brokerCard(page, broker, healthOf(broker.id, "broker"), load.value?.brokers?.find(({ id }) => id === broker.id)))),
       controllerCard(quorum, view, brokers, healthOf),
     ]),
@@ -27,8 +27,8 @@ export function nodesPage(page) {
 
 function safeToStop(node) {
   if (!node) return faint("Not known");
-  if (node.safeToStop) return h("span.toned.good", "Yes");
-  return [h("span.toned.warn", "No"), node.unsafeReason && h("span.faint", ": ", prose(node.unsafeReason))];
+  if (node.safeToStop) return h("strong.toned.good", "Yes");
+  return [h("strong.toned.warn", "No"), node.unsafeReason && h("span.small.faint", " · ", prose(node.unsafeReason))];
 }
 
 function diskView({ path, error, totalBytes, freeBytes, fullInSeconds }) {
@@ -48,19 +48,18 @@ function brokerCard(page, broker, node, load) {
   const isDown = broker.fenced || node?.reachable === false;
   const state = node?.reachable === false ? badge("bad", "down") : broker.fenced ? badge("bad", "fenced") : badge("good", "serving");
   const known = (format, value) => (isDown || load?.heardMs === undefined ? "–" : format(value));
+  const details = [`${broker.host}:${broker.port}`, broker.rack && `rack ${broker.rack}`, node?.version];
   return h("section.card.broker", { key: broker.id, "aria-label": `Broker ${broker.id}` },
-    h("header",
-      h("div", h("h2", `Broker ${broker.id}`),
-        h("p.small.faint", [`${broker.host}:${broker.port}`, broker.rack && `rack ${broker.rack}`, node?.version].filter(Boolean).join(" · "))),
-      h("div.row", broker.cordoned && badge("warn", broker.replicas ? "cordoned" : "cordoned and empty"), state)),
-    h("div.stack",
-      facts(["Leads", count(broker.leaders)], ["Replicas", count(broker.replicas)],
-        ["Stored", known(bytes, load?.bytes)], ["Written", known(rate, load?.bytesIn)]),
-      node?.disks?.map(diskView),
-      node?.problems?.map((text) => note("warn", h("p", prose(capitalized(text))))),
-      !isDown && h("p", h("strong", "Safe to stop? "), safeToStop(node)),
-      isDown && h("p", "Start it again. If it will not come back, drain it.")),
+    h("div",
+      h("div.row", h("h2", `Broker ${broker.id}`), state,
+        broker.cordoned && badge("warn", broker.replicas ? "cordoned" : "cordoned and empty")),
+      h("p.small.faint", details.filter(Boolean).join(" · "))),
+    facts(["Leads", count(broker.leaders)], ["Replicas", count(broker.replicas)],
+      ["Stored", known(bytes, load?.bytes)], ["Written", known(rate, load?.bytesIn)]),
+    h("div.stack", node?.disks?.map(diskView)),
+    node?.problems?.map((text) => note("warn", h("p", prose(capitalized(text))))),
     h("footer.row",
+      isDown ? h("p", "Start it again. If it will not come back, drain it.") : h("p", "Safe to stop? ", safeToStop(node)),
       button(broker.cordoned ? "Uncordon" : "Cordon", () => cordon(page, broker), "small"),
       button("Drain", () => drain(page, broker), "small")));
 }

@@ -3,7 +3,7 @@
 import { command, describeTopic, inParallel, width } from "./api.js";
 import { meter } from "./charts.js";
 import {
-  byName, bytes, clock, count, duration, instant, number, parseTime, plural, portableTime, ranges, splitPair, sum,
+  address, byName, bytes, clock, count, duration, instant, number, parseTime, plural, portableTime, ranges, splitPair, sum,
 } from "./format.js";
 import { produceRecord, recordView, snippet } from "./record.js";
 import {
@@ -12,7 +12,7 @@ import {
 } from "./view.js";
 
 /** So many records are in the tail, and after so many hits a search waits to be asked for more. */
-const tailLength = 50;
+const tailLength = 30;
 const hitsAtOnce = 100;
 const conditions = ["text", "key", "header", "json", "from", "to"];
 
@@ -47,7 +47,7 @@ export function recordsPage(page, name) {
     heading(name, {
       above: link(["records"], "Records"),
       actions: metadata.value && [
-        h("a.button", { href: `#/topics/${encodeURIComponent(name)}` }, "Topic"),
+        h("a.button", { href: address(["topics", name]) }, "Topic"),
         button("Write a record", () => produceRecord(page, metadata.value)),
       ],
     }),
@@ -65,7 +65,7 @@ function searchForm(page, isSearch) {
   }
   const box = (label, name, placeholder, more) => field(label, name, { value: query[name], placeholder, ...more });
   return h("form.card.search", { role: "search", onsubmit: submit },
-    box("Text", "text", "anywhere in the key or the value", { "data-shortcut": true }),
+    box("Text", "text", "in the key or the value", { "data-shortcut": true }),
     box("Key", "key", "the whole key"),
     box("Header", "header", "name or name=value"),
     box("JSON path", "json", "items[*].sku=42"),
@@ -129,8 +129,9 @@ function tail(page, topic) {
   const source = page.poll(async (shown) => {
     if (shown && (isPaused || isHeld())) return shown;
     if (rounds++ % 10 === 0 || !partitions || failures.size > 0) partitions = await partitionsOf(page, topic);
-    const all = [...newest, ...(await inParallel(partitions, readNewest)).flat()];
-    newest = [...new Map(all.map((hit) => [placeOf(hit), hit])).values()].sort(byTime).reverse().slice(0, tailLength);
+    // What has just arrived goes to the top, also if its producer has given it an old timestamp.
+    const all = [...(await inParallel(partitions, readNewest)).flat().sort(byTime).reverse(), ...newest];
+    newest = [...new Map(all.map((hit) => [placeOf(hit), hit])).values()].slice(0, tailLength);
     return shown && (isPaused || isHeld()) ? shown : newest;
   }, 1000);
 
@@ -288,7 +289,8 @@ function marked(payload, needle) {
 
 /** Records in lines that open. `opened` has the places of those that are open. */
 function recordList(page, topic, hits, opened) {
-  return h("ol.records", hits.map((hit) => {
+  const titles = ["Time", "Partition:offset", "Key", "Value"];
+  return h("div.records", h("div.line", { "aria-hidden": "true" }, titles.map((title) => h("span", title))), h("ol", hits.map((hit) => {
     const { partition, record, truncated } = hit;
     const place = placeOf(hit);
     function toggle({ target }) {
@@ -297,11 +299,11 @@ function recordList(page, topic, hits, opened) {
       page.redraw();
     }
     return h("li", { key: place }, h("details", { ontoggle: toggle },
-      h("summary.mono",
+      h("summary.line.mono",
         faint(clock(record.timestamp, "millisecond")),
         h("span.faint", { title: `Partition ${partition}, offset ${record.offset}` }, place),
         h("span.toned.accent", marked(record.key, page.query.text)),
         record.value ? h("span", marked(record.value, page.query.text)) : faint("no value")),
       opened.has(place) && recordView(topic, partition, record, !truncated)));
-  }));
+  })));
 }

@@ -19,7 +19,7 @@ async function moveOf(page, state, { way, time, shift }) {
   if (way === "shift") to = within(from + shift);
   if (way === "time") to = within((await find({ timestamp: time })).offset ?? end);
   const since = to < from ? number((await find({ atOffset: to })).timestamp) : undefined;
-  return { topic, partition, from, to, since };
+  return { topic, partition, from, to, since, committed: number(state.committedOffset) };
 }
 
 function summaryOf(moves) {
@@ -30,7 +30,7 @@ function summaryOf(moves) {
     replayed > 0 && `Replays ${plural(replayed, "record")}${since < Infinity ? ` since ${clock(since, "minute")}` : ""}.`,
     skipped > 0 && `Skips ${plural(skipped, "record")} that the group has not read.`,
   ];
-  return parts.filter(Boolean).join(" ") || "The group stands there already.";
+  return parts.filter(Boolean).join(" ") || "Replays nothing, and skips nothing.";
 }
 
 /** `describe` tells how the group is now, so that the preview does not rest on what the page has shown. */
@@ -55,13 +55,13 @@ export function resetOffsets(page, { name, partitions }, describe) {
       const target = { way, time: way === "time" && parseTime(time), shift: Math.trunc(number(shift)) };
       const group = await describe();
       const moves = await inParallel(group.partitions.filter(isChosen(topic)), (state) => moveOf(page, state, target));
-      const changed = moves.filter(({ from, to }) => from !== to);
+      const changed = moves.filter(({ committed, to }) => committed !== to);
       return { moves, isIncomplete: group.members.length > 0 || changed.length === 0, text: [
         h("p", h("strong", summaryOf(moves))),
         group.members.length > 0 && h("p", `Offsets can be reset only while nobody reads. Stop the group's ${plural(group.members.length, "member")} first.`),
         changed.length > 0 && h("details.more", h("summary", plural(changed.length, "partition")), table([
           ["Partition", (move) => `${move.topic} · ${move.partition}`, "text"],
-          ["From", ({ from }) => from, "number"],
+          ["From", ({ committed }) => committed, "number"],
           ["To", ({ to }) => to, "number"],
           ["Records", ({ from, to }) => (to > from ? "+" : "") + count(to - from), "number"],
         ], changed.slice(0, 200))),

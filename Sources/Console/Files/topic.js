@@ -163,7 +163,12 @@ function alterTopic(page, topic, entries) {
     command(values) {
       try {
         const { partitions, set, removed } = differences(values);
-        return command("topic alter", [name], { partitions: partitions || undefined, config: set.map((pair) => pair.join("=")), "delete-config": removed });
+        const config = set.map((pair) => pair.join("="));
+        // The command changes either configs or partitions, as the two are not one change.
+        return [
+          (!partitions || config.length + removed.length > 0) && command("topic alter", [name], { config, "delete-config": removed }),
+          partitions && command("topic alter", [name], { partitions }),
+        ].filter(Boolean).join(" &&\n");
       } catch {
         return command("topic alter", [name]);
       }

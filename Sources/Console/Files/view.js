@@ -216,5 +216,5 @@ export const commandLine = (line) => h("div.command", h("code", line), copyButto
 /** The end of every page. */
 export function commands(...lines) {
   return h("section.commands", { "aria-label": "Command line" },
-    h("h3", "The same from the command line"), lines.filter(Boolean).map(commandLine));
+    h("h3", "The same from the command line"), h("div", lines.filter(Boolean).map(commandLine)));
 }
