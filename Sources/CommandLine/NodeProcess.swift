@@ -121,10 +121,10 @@ struct NodeProcess {
                     configuration.origins["process.roles"] == .commandLine(argument: role)
                     && !options.overrides.contains(role)
                 throw CommandFailure(
-                    "\(directory) is not formatted; run 'millrace storage format"
+                    "\(directory) is not formatted; run `millrace storage format"
                         + options.asTyped + (isImplied ? " --set \(role)" : "")
                         + (configuration.role == .controller ? " --no-initial-controllers" : "")
-                        + " --cluster-id ID' first, with the id of the cluster"
+                        + " --cluster-id ID` first, with the id of the cluster"
                         + (configuration.role == .controller
                             ? " (or with --standalone, if this controller begins a new one)" : ""))
             }

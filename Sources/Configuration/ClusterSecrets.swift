@@ -13,7 +13,7 @@ package enum ClusterSecrets {
             throw .unreadableFile(
                 path: path,
                 reason: "each line has to be a secret of 16 characters or more, without spaces; "
-                    + "'millrace storage random-id' prints one")
+                    + "`millrace storage random-id` prints one")
         }
         return secrets
     }

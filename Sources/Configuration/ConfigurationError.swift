@@ -39,7 +39,7 @@ extension ConfigurationError: CustomStringConvertible {
         case .unknownKey(let key, let origin, let nearest?):
             "\(origin): unknown key '\(key)'; did you mean '\(nearest)'?"
         case .unknownKey(let key, let origin, nil):
-            "\(origin): unknown key '\(key)'; remove it ('millrace config' lists every key)"
+            "\(origin): unknown key '\(key)'; remove it (`millrace config` lists every key)"
         case .duplicateKey(let key, let origin, let firstLine):
             "\(origin): '\(key)' was already set in line \(firstLine); remove one of the two"
         case .invalidValue(let value, let key, let origin, let expected):

@@ -98,7 +98,7 @@ extension NodeConfiguration {
             throw .contradiction(
                 at: origin,
                 problem: "process.roles is \(self.role.rawValue), but this is a \(role.rawValue)",
-                fix: "start it with 'millrace \(self.role.rawValue)'")
+                fix: "start it with `millrace \(self.role.rawValue)`")
         }
     }
 

@@ -53,7 +53,7 @@ package struct Settings: Sendable {
             }, write: { $0.joined(separator: ",") }),
         default: ["/var/lib/millrace"],
         documentation:
-            "The directories that hold the logs; 'millrace storage format' prepares them.")
+            "The directories that hold the logs; `millrace storage format` prepares them.")
     package let metadataLogDirectory = Setting(
         "metadata.log.dir",
         .text("a directory", read: { $0.isEmpty ? nil : $0 }, write: { $0 }),

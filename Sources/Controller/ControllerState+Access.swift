@@ -14,7 +14,7 @@ extension ControllerState {
             throw Failure(
                 .unsupportedVersion,
                 "users, rules and quotas need metadata.version \(MetadataFeatures.access); run "
-                    + "'millrace cluster upgrade' once every node has this release")
+                    + "`millrace cluster upgrade` once every node has this release")
         }
         guard changes.count <= Self.maxAccessChanges else {
             throw Failure(

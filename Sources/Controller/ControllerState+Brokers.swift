@@ -240,7 +240,7 @@ extension ControllerState {
             throw Failure(
                 .unsupportedVersion,
                 "several listeners need metadata.version \(MetadataFeatures.listeners); start with one, and run "
-                    + "'millrace cluster upgrade' first")
+                    + "`millrace cluster upgrade` first")
         }
         let directories = request.directories + request.offlineDirectories
         guard Set(directories).count == directories.count,

@@ -40,9 +40,9 @@ extension QuorumError: CustomStringConvertible {
     ///
     /// With an empty log under its old identity it could elect a leader that lacks them.
     private static let replacement =
-        "remove this controller with 'millrace quorum remove-voter', empty its directory and format "
-        + "that anew with 'millrace storage format --no-initial-controllers', which gives it a new "
-        + "directory id, start it, and then add it with 'millrace quorum add-voter'"
+        "remove this controller with `millrace quorum remove-voter`, empty its directory and format "
+        + "that anew with `millrace storage format --no-initial-controllers`, which gives it a new "
+        + "directory id, start it, and then add it with `millrace quorum add-voter`"
 
     package var description: String {
         switch self {
@@ -81,7 +81,7 @@ extension QuorumError: CustomStringConvertible {
             "the controllers lack metadata that was committed: \(finding). They were formatted anew or "
                 + "restored from an old copy, or they belong to another cluster with the same id. "
                 + "Nothing was changed on this broker. Bring the controllers back with the disks that "
-                + "they had. If those are lost for good, run 'millrace storage accept-quorum' with "
+                + "they had. If those are lost for good, run `millrace storage accept-quorum` with "
                 + "this broker's configuration, and start it again"
         case .refused(_, let reason): reason
         case .unknownOutcome(let reason): reason

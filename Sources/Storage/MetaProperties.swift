@@ -230,12 +230,12 @@ extension MetaPropertiesError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .notFormatted(let directory):
-            "\(directory) is not formatted; run 'millrace storage format' with this node's "
+            "\(directory) is not formatted; run `millrace storage format` with this node's "
                 + "configuration first"
         case .lost(let directory, let logs):
             "\(directory) holds logs (\(logs.prefix(3).joined(separator: ", "))"
                 + "\(logs.count > 3 ? " and \(logs.count - 3) more" : "")), but \(MetaProperties.fileName), which says whose "
-                + "they are, is missing; 'millrace storage restore' with this node's configuration "
+                + "they are, is missing; `millrace storage restore` with this node's configuration "
                 + "writes it again"
         case .otherCluster(let directory, let found, let expected):
             "\(directory) belongs to cluster \(found), but this is cluster \(expected); "
@@ -247,7 +247,7 @@ extension MetaPropertiesError: CustomStringConvertible {
             "\(path) has version \(version.prefix(20)), and only version 1 is known here; "
                 + "use the release that wrote it"
         case .damaged(let path, let reason):
-            "\(path) is damaged (\(reason.prefix(60))); 'millrace storage restore' with this node's "
+            "\(path) is damaged (\(reason.prefix(60))); `millrace storage restore` with this node's "
                 + "configuration writes it again"
         case .failed(let path, let doing, let code):
             "cannot \(doing) \(path): \(systemMessage(code)); \(Self.fix(code))"

@@ -191,7 +191,7 @@ private func complaint(
         #expect(
             complaint(broker + "zookeeper.connect=a")
                 == "a.properties:4: unknown key 'zookeeper.connect'; remove it "
-                + "('millrace config' lists every key)")
+                + "(`millrace config` lists every key)")
         #expect(
             complaint(broker, environment: ["MILLRACE_FLUSH_M": "1"])
                 == "environment variable MILLRACE_FLUSH_M: unknown key 'MILLRACE_FLUSH_M'; "

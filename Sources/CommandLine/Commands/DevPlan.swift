@@ -174,7 +174,7 @@ struct DevPlan {
         // All nodes share one machine: the brokers together take its cores once.
         let loops = max(1, availableCores() / max(1, brokers.count))
         var lines = [
-            "# Written by 'millrace dev' at every start.",
+            "# Written by `millrace dev` at every start.",
             "process.roles=\(node.role.rawValue)",
             "node.id=\(node.id)",
             "listeners=\(securityProtocol.rawValue)://\(Self.host):\(node.port)",

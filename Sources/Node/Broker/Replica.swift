@@ -356,7 +356,7 @@ final class Replica: @unchecked Sendable {
         environment.logger.critical(
             """
             the metadata are older than the log, and who has its newest records is not known: the replica \
-            is not used until 'millrace topic restore \(topic)' has found the best log
+            is not used until `millrace topic restore \(topic)` has found the best log
             """,
             metadata: [
                 "partition": "\(name)", "logEpoch": "\(log.latestEpoch)",

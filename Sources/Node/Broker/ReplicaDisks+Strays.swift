@@ -283,7 +283,7 @@ extension ReplicaDisks {
         logger.critical(
             """
             logs were set aside, because nothing shows that their topics were deleted, or because they \
-            can't be read; 'millrace topic restore' lists them and brings them back
+            can't be read; `millrace topic restore` lists them and brings them back
             """,
             metadata: [
                 "count": "\(new.count)", "directory": "\(disk.directory.path)",

@@ -100,7 +100,7 @@ extension ReplicaManager {
         logger.error(
             """
             the log that a replica had is in none of the log directories; it is fetched anew from another replica. \
-            If there is none, the partition has no leader before 'millrace topic restore' finds its records, or an \
+            If there is none, the partition has no leader before `millrace topic restore` finds its records, or an \
             unclean election is allowed for its topic (unclean.leader.election.enable=true)
             """, metadata: ["partition": "\(replica.name)"])
         environment.reports.report(replica.id, .online, isLost: true)

@@ -58,7 +58,7 @@ extension AdminDoor {
         guard let id = DirectoryID(text), id != .zero else {
             throw Failure(
                 .invalidRequest,
-                "directory_id '\(text)' is none; 'millrace storage info' shows it on the node itself"
+                "directory_id '\(text)' is none; `millrace storage info` shows it on the node itself"
             )
         }
         return id

@@ -35,7 +35,7 @@ struct NodeService: Sendable {
             strays == 0
             ? []
             : [
-                "\(strays) logs are set aside; 'millrace topic restore' shows them and brings them back"
+                "\(strays) logs are set aside; `millrace topic restore` shows them and brings them back"
             ]
         return bad
             + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }

@@ -53,7 +53,7 @@ extension QuorumNode {
         let local = ReplicaKey(id: options.local, directory: options.directory)
         if options.isController, !(found.voters.current?.isVoter(local) ?? false) {
             logger.notice(
-                "this controller is no voter; it observes until 'millrace quorum add-voter'",
+                "this controller is no voter; it observes until `millrace quorum add-voter`",
                 metadata: ["replica": "\(local)"])
         }
         let raft = RaftNode(

@@ -30,7 +30,7 @@ struct StandstillNotice {
         guard raft.isVoter else { return nil }
         let wayOut =
             "Start the controllers that still have their disks. If there are no others, run "
-            + "'millrace storage accept-quorum' with the configuration of "
+            + "`millrace storage accept-quorum` with the configuration of "
         if let end = raft.lostEnd {
             return
                 "this controller has lost metadata that it had acknowledged: its log ends at offset "
