@@ -5,7 +5,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from cluster import BINARY, ROOT
+from cluster import BINARY, ROOT, eventually
 from playwright.sync_api import expect
 
 PICTURES = ROOT / ".build/console"
@@ -40,9 +40,11 @@ class Tab:
         assert kind or not self.faults, self.faults
 
     def note_message(self, message):
-        # Chromium logs each call that is refused, which pages expect. Violations of the CSP come here as errors.
-        is_call = message.text.startswith("Failed to load resource") and "/millrace.v1." in message.location["url"]
-        if message.type == "error" and not is_call:
+        # Chromium logs each call that is refused or that finds its broker dead, which pages expect. Violations of the
+        # content security policy come here as errors, too.
+        is_expected = message.text.startswith("Failed to load resource") and (
+            "/millrace.v1." in message.location["url"] or "net::ERR_CONNECTION" in message.text)
+        if message.type == "error" and not is_expected:
             self.faults.append(f"an error: {message.text} {message.location['url']}")
 
     def note_request(self, request):
@@ -53,12 +55,15 @@ class Tab:
 
     def open(self, view, *texts):
         """Goes to a view, and waits until it shows the texts."""
-        self.page.evaluate("document.querySelector('main')?.replaceChildren()")
-        address = f"{self.origin}/console/#/{view}"
-        if self.page.url == address:
-            self.page.reload()
+        if self.page.url.startswith(self.origin):
+            # The console has heard of the change before this listener does, so the old page is gone afterwards.
+            self.page.evaluate("""(hash) => new Promise((done) => {
+                addEventListener("hashchange", () => done(), { once: true });
+                if (location.hash === hash) dispatchEvent(new Event("hashchange"));
+                else location.hash = hash;
+            })""", f"#/{view}")
         else:
-            self.page.goto(address)
+            self.page.goto(f"{self.origin}/console/#/{view}")
         self.sees(*texts)
 
     def sees(self, *texts, within=None):
@@ -93,14 +98,14 @@ class Tab:
         """What a button puts into the clipboard."""
         self.page.evaluate("navigator.clipboard.writeText('')")
         self.press(label, within)
-        while not (text := self.page.evaluate("navigator.clipboard.readText()")):
-            self.page.wait_for_timeout(50)
-        return text
+        eventually("something is copied", lambda: self.page.evaluate("navigator.clipboard.readText()"))
+        return self.page.evaluate("navigator.clipboard.readText()")
 
     def look(self, name, variants=True):
         """Takes screenshots in light, in dark and on a phone, where nothing may be wider than the screen."""
         expect(self.page.locator(".waiting")).to_have_count(0)
         whole = self.dialog.count() == 0
+        self.page.evaluate("scrollTo(0, 0)")
         self.page.screenshot(path=PICTURES / f"{name}.png", full_page=whole)
         if variants:
             self.page.emulate_media(color_scheme="dark")

@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 BINARY = str(Path(os.environ["MILLRACE_TEST_BINARY"]).resolve())
 
 sys.path.append(str(ROOT / "Tests/ClusterTests/Security"))
-from secured import HOST, SecuredCluster, eventually, free_ports  # noqa: E402, F401
+from secured import HOST, SecuredCluster, base64url, eventually, free_ports  # noqa: E402, F401
 
 
 class Refused(Exception):
@@ -62,7 +62,8 @@ class Cluster:
 
     @staticmethod
     def random_id():
-        return subprocess.run([BINARY, "storage", "random-id"], check=True, capture_output=True, text=True).stdout.strip()
+        """Sixteen bytes as the cluster prints them. The first one keeps the text from beginning with a dash."""
+        return base64url(b"\x10" + os.urandom(15))
 
     def role(self, node):
         return "controller" if node in self.controllers else "broker"

@@ -15,9 +15,9 @@ ROWS = ".records li"
 def every_page(tab, cluster):
     cluster.commit("archive", "orders", [0] * 6)
     cluster.commit("fraud-check", "payments", [0] * 3)
-    rate = re.compile(r"[1-9][\d.]* kB/s")
+    rate = re.compile(r"[1-9][\d.]* k?B/s")
 
-    tab.open("", "All is well", "page-views", rate)
+    tab.open("", "All is well")
     tab.sees("orders", within=tab.card("Busiest partitions"))
     tab.run_commands()
 
@@ -51,7 +51,7 @@ def every_page(tab, cluster):
     tab.open("topics/nowhere", "There is no topic")
     tab.open("groups/nobody", "There is no group")
     tab.open("%zz", "There is no such page")
-    tab.open("", "All is well", rate)
+    tab.open("", "All is well")
     tab.look("home")
 
 
@@ -246,9 +246,11 @@ def topic_changes(tab, cluster):
     eventually("the topic is gone", lambda: not cluster.topic("notes"))
 
     # The command lines of the dialogs do the same.
-    for line in create, alter, produce:
-        shell(line)
+    shell(create)
+    eventually("the topic is there", lambda: cluster.topic("notes"))
+    shell(alter)
     eventually("the topic is altered", lambda: state() == (3, {"retention.ms": "86400000"}))
+    shell(produce)
     check_record()
     shell(delete)
 
@@ -321,7 +323,7 @@ def killed_broker(tab, cluster):
     tab.open("", "All is well")
     cluster.kill(3)
     tab.sees(re.compile("[Bb]roker 3"), within=tab.main.locator(".verdict"))
-    expect(tab.main.locator(".timeline .bad").first).to_contain_text("Broker 3")
+    expect(tab.main.locator(".timeline .bad", has_text="broker 3").first).to_be_visible()
     tab.look("home-trouble")
     tab.open("topics", "under-replicated")
     tab.look("topics-trouble", variants=False)

@@ -1,6 +1,7 @@
 """The console in a real browser against real clusters. Tests/Console/run starts this."""
 
 import os
+import re
 import shutil
 import signal
 import sys
@@ -54,7 +55,9 @@ def busy_cluster(browser):
 def many_topics(browser):
     with Cluster(controllers=1, brokers=1) as cluster, Tab(browser, f"http://{cluster.address()}") as tab:
         with ThreadPoolExecutor(16) as pool:
-            list(pool.map(lambda number: cluster.call("Admin/CreateTopic", name=f"sensor-{number}"), range(5000)))
+            list(pool.map(
+                lambda number: cluster.call("Admin/CreateTopic", name=f"sensor-{number}", requestId=cluster.random_id()),
+                range(5000)))
         eventually("the broker knows all topics", lambda: len(cluster.call("Broker/Metadata")["topics"]) >= 5000)
 
         tab.open("topics", "5,000 topics", "1–50 of 5,000")
@@ -70,14 +73,14 @@ def many_topics(browser):
         tab.sees("All configs have their defaults")
         tab.open("records", "1–50 of 5,000")
         tab.open("groups", "No consumer groups yet")
-        tab.open("nodes", "Broker 1", "5,00")
+        tab.open("nodes", "Broker 1", re.compile(r"Replicas5,0\d\d"))
         tab.open("", "All is well", "created")
         tab.look("home-many", variants=False)
 
         # Without a controller the pages still say what this broker knows.
         cluster.kill(1001)
         tab.sees("ontroller", within=tab.main.locator(".verdict:not(.good)"))
-        tab.open("nodes", "Broker 1", "No controller leads", "down")
+        tab.open("nodes", "Broker 1", "Last known epoch", "down")
         tab.look("nodes-no-controller", variants=False)
 
 
@@ -161,11 +164,13 @@ def main():
     # The clusters and the browser are ended on the way out.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     PICTURES.mkdir(parents=True, exist_ok=True)
+    # Nothing here is about durability, and in memory the folders of 5,000 topics are made and removed much sooner.
+    place = "/dev/shm" if os.access("/dev/shm", os.W_OK) and shutil.disk_usage("/dev/shm").free > 2 << 30 else None
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium, args=["--disable-gpu", "--no-proxy-server"])
         try:
             for scenario in chosen:
-                with tempfile.TemporaryDirectory(prefix="console-") as directory, step(scenario.__name__):
+                with tempfile.TemporaryDirectory(prefix="console-", dir=place) as directory, step(scenario.__name__):
                     os.chdir(directory)
                     scenario(browser)
         finally:

@@ -3,7 +3,7 @@
 import { command, isSignedIn, session } from "./api.js";
 import { byName, capitalized, clock, count, rate } from "./format.js";
 import {
-  badge, card, commands, empty, faint, field, filterBox, h, heading, matchesFilter, note, paged, table, valuesOf, when,
+  badge, card, code, commands, empty, faint, field, filterBox, h, heading, matchesFilter, note, paged, table, valuesOf, when,
 } from "./view.js";
 
 const operations = [
@@ -45,9 +45,9 @@ export function accessPage(page) {
       h("div", { role: "status" },
         user && !isAsked && note("plain", h("p", `Give the name of the ${type}.`)),
         answer && when(answer, (found) => explanation(question, found))))),
-    !denials.error?.isDenied && card("Denied lately", h("span.small.faint", "at this broker"), when(denials, (found) => denialList(page, found))),
     when(access, (found) => [
       card("Rules", found.rules.length > 0 && filterBox(page, "Filter rules"), ruleTable(page, found.rules)),
+      card("Denied lately", h("span.small.faint", "at this broker"), when(denials, (all) => denialList(page, all))),
       h("div.cards", card("Users", null, userTable(page, found)), card("Quotas", null, quotaTable(page, found.quotas))),
     ]),
     commands(
@@ -59,7 +59,7 @@ export function accessPage(page) {
 /** A reason, with the command at its end set apart. */
 function reasonText(reason) {
   const [, why, remedy] = reason.match(/^(.*?)(millrace acl .*)?$/s);
-  return [capitalized(why), remedy && h("code", remedy)];
+  return [capitalized(why), remedy && [h("br"), code(remedy)]];
 }
 
 function denialList(page, denials) {

@@ -13,10 +13,15 @@ export function homePage(page) {
   page.onQuery = page.refresh;
 
   return () => {
+    if (health.error?.isDenied) {
+      return [verdict(health), h("section.card", empty("Other pages show what you may see",
+        [link(["topics"], "Topics"), " and ", link(["groups"], "Groups"), " list those that you have a right to."])),
+      commands(command("cluster health"))];
+    }
     const now = traffic.error ? undefined : traffic.value;
     return [
       verdict(health),
-      !traffic.error?.isDenied && figures(
+      figures(
         ["Written", now && rate(now.written), "by producers"],
         ["Read", now && rate(now.read), "by consumers"],
         ["Requests", now && `${count(now.requests)}/s`, "to write and to read"],

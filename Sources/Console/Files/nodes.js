@@ -77,7 +77,7 @@ function controllerCard(source, view, brokers, healthOf) {
   }
   const summary = quorum ? `Epoch ${quorum.leaderEpoch} · committed up to ${count(quorum.highWatermark)}` : `Last known epoch ${view?.leaderEpoch ?? 0}`;
   return card("Controllers", h("span.small.faint", summary),
-    source.error?.status > 0 && h("div.above", note("bad", h("p", h("strong", "No controller leads. "), prose(capitalized(source.error.message))))),
+    source.error?.status > 0 && h("div.above", note("bad", h("p", prose(capitalized(source.error.message))))),
     rows.flatMap((row) => (nodeOf(row)?.problems ?? []).map((text) => h("div.above", note("warn", h("p", `Controller ${row.id}: `, prose(text)))))),
     table([
       ["Id", ({ id }) => h("strong", id)],

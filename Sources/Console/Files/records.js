@@ -209,7 +209,7 @@ class Search {
       const cursor = this.waiting.shift();
       const { partition, fromOffset, toOffset } = cursor;
       // A partition with many hits leaves room for those of the others.
-      const maxHits = Math.max(5, Math.ceil(hitsAtOnce / this.cursors.length));
+      const maxHits = Math.min(this.limit - this.hits.length, Math.max(5, Math.ceil(hitsAtOnce / this.cursors.length)));
       try {
         const answer = await this.page.call("Broker/Search", { ...this.request, topic: this.topic, partition, fromOffset, toOffset, maxHits });
         this.hits.push(...(answer.hits ?? []).map((hit) => ({ ...hit, partition })));

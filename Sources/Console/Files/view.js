@@ -89,8 +89,11 @@ export const badge = (tone, text) => h("span.badge", { class: tone }, text);
 export const note = (tone, ...content) => h("div.note", { class: tone }, content);
 export const faint = (...content) => h("span.faint", content);
 
+/** A command whose lines break between words, and not at the dashes of an option. */
+export const code = (text) => h("code", text.split(/(\s+)/).map((part, index) => (index % 2 ? part : h("span.word", part))));
+
 /** A sentence of the broker, whose commands are between backticks. */
-export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? h("code", part) : part));
+export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? code(part) : part));
 
 export function heading(title, { above, below, actions } = {}) {
   return h("header.heading",
@@ -211,7 +214,7 @@ export function copyButton(label, textOf, look = "small") {
   }, look);
 }
 
-export const commandLine = (line) => h("div.command", h("code", line), copyButton("Copy", () => line, "small quiet"));
+export const commandLine = (line) => h("div.command", code(line), copyButton("Copy", () => line, "small quiet"));
 
 /** The end of every page. */
 export function commands(...lines) {
