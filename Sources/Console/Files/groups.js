@@ -36,10 +36,11 @@ const states = {
 const stateBadge = ({ state }) => badge(...(states[state] ?? ["plain", "unknown"]));
 
 /** The tone and the words for where a group's lag has gone in the last minute. */
-function trendOf({ name, lagMs, isPartial }) {
+function trendOf({ name, lagMs, isPartial, members }) {
   if (isPartial) return ["warn", "partly unknown"];
+  if (lagMs === 0) return ["good", "up to date"];
   // A group that commits every few seconds, as most do, is always that far behind.
-  if (lagMs < 6000) return ["good", "keeps up"];
+  if (lagMs < 10000 && members.length > 0) return ["good", "keeps up"];
   const recent = historyOf(`lag ${name}`).filter(({ time }) => time > Date.now() - 60000);
   const span = recent.at(-1)?.time - recent[0]?.time;
   if (!(span > 2000)) return ["plain", "measuring…"];

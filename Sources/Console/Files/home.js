@@ -53,10 +53,10 @@ async function loadTraffic(page) {
 
 /** The newest changes. One answer may have few, because a burst of records counts as one change. */
 async function loadChanges(page) {
-  const wanted = Math.min(500, parseInt(page.query.changes) || 8);
+  const wanted = Math.min(500, parseInt(page.query.changes) || 6);
   const changes = [];
   let beforeOffset;
-  for (let round = 0; round < Math.ceil(wanted / 4) && changes.length < wanted; round++) {
+  for (let round = 0; round < Math.ceil(wanted / 3) && changes.length < wanted; round++) {
     const answer = await page.call("Admin/DescribeChanges", { maxChanges: wanted - changes.length, beforeOffset });
     changes.push(...(answer.changes ?? []));
     beforeOffset = answer.nextBeforeOffset;
@@ -85,7 +85,7 @@ function verdict({ value, error }) {
 
 function busiest(page, partitions, health) {
   const traffic = (partition) => number(partition.bytesIn) + number(partition.bytesOut);
-  const busy = partitions.filter((partition) => traffic(partition) > 0 && !partition.topic.startsWith("__")).slice(0, 5);
+  const busy = partitions.filter((partition) => traffic(partition) > 0 && !partition.topic.startsWith("__")).slice(0, 6);
   if (health?.topics === 0) {
     return empty("No topics yet", "A topic holds records in the order in which they were written.",
       button("Create the first topic", () => createTopic(page), "primary"));

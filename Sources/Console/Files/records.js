@@ -262,6 +262,10 @@ function search(page, topic) {
   return () => {
     const { request = {}, hits, isRunning, isComplete, error } = state;
     const { text, key, header, json, partition } = page.query;
+    // A search that could not begin has no progress, and no command line that would work.
+    if (error && !isRunning && error.status !== 0 && state.cursors.every((cursor) => cursor.scanned === undefined)) {
+      return problem(error);
+    }
     return [
       card(isComplete ? plural(hits.length, "hit") : `${plural(hits.length, "hit")} so far`,
         h("div.row", h("span.small.faint", status()), !isComplete &&
