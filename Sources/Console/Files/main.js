@@ -188,7 +188,7 @@ function drawSession() {
   if (session.caller.mustSignIn) return null;
   return [
     h("div", mayChange() ? badge("warn", "Changes allowed") : badge("plain", "Read-only")),
-    mayChange() ? button("Lock", () => unlock(false), "small") : permissionButton(),
+    mayChange() ? button("Make read-only", () => unlock(false), "small") : permissionButton(),
     canUnlock() && canSignIn() && button("Sign in", openSignIn, "small"),
   ];
 }
