@@ -13,10 +13,15 @@ export function homePage(page) {
   page.onQuery = page.refresh;
 
   return () => {
+    if (health.error?.isDenied) {
+      return [verdict(health), h("section.card", empty("Other pages show what you may see",
+        [link(["topics"], "Topics"), " and ", link(["groups"], "Groups"), " list those that you have a right to."])),
+      commands(command("cluster health"))];
+    }
     const now = traffic.error ? undefined : traffic.value;
     return [
       verdict(health),
-      !traffic.error?.isDenied && figures(
+      figures(
         ["Written", now && rate(now.written), "by producers"],
         ["Read", now && rate(now.read), "by consumers"],
         ["Requests", now && `${count(now.requests)}/s`, "to write and to read"],
@@ -48,10 +53,10 @@ async function loadTraffic(page) {
 
 /** The newest changes. One answer may have few, because a burst of records counts as one change. */
 async function loadChanges(page) {
-  const wanted = Math.min(500, parseInt(page.query.changes) || 8);
+  const wanted = Math.min(500, parseInt(page.query.changes) || 6);
   const changes = [];
   let beforeOffset;
-  for (let round = 0; round < Math.ceil(wanted / 4) && changes.length < wanted; round++) {
+  for (let round = 0; round < Math.ceil(wanted / 3) && changes.length < wanted; round++) {
     const answer = await page.call("Admin/DescribeChanges", { maxChanges: wanted - changes.length, beforeOffset });
     changes.push(...(answer.changes ?? []));
     beforeOffset = answer.nextBeforeOffset;
@@ -80,7 +85,7 @@ function verdict({ value, error }) {
 
 function busiest(page, partitions, health) {
   const traffic = (partition) => number(partition.bytesIn) + number(partition.bytesOut);
-  const busy = partitions.filter((partition) => traffic(partition) > 0 && !partition.topic.startsWith("__")).slice(0, 5);
+  const busy = partitions.filter((partition) => traffic(partition) > 0 && !partition.topic.startsWith("__")).slice(0, 6);
   if (health?.topics === 0) {
     return empty("No topics yet", "A topic holds records in the order in which they were written.",
       button("Create the first topic", () => createTopic(page), "primary"));

@@ -209,7 +209,7 @@ class Search {
       const cursor = this.waiting.shift();
       const { partition, fromOffset, toOffset } = cursor;
       // A partition with many hits leaves room for those of the others.
-      const maxHits = Math.max(5, Math.ceil(hitsAtOnce / this.cursors.length));
+      const maxHits = Math.min(this.limit - this.hits.length, Math.max(5, Math.ceil(hitsAtOnce / this.cursors.length)));
       try {
         const answer = await this.page.call("Broker/Search", { ...this.request, topic: this.topic, partition, fromOffset, toOffset, maxHits });
         this.hits.push(...(answer.hits ?? []).map((hit) => ({ ...hit, partition })));
@@ -262,6 +262,10 @@ function search(page, topic) {
   return () => {
     const { request = {}, hits, isRunning, isComplete, error } = state;
     const { text, key, header, json, partition } = page.query;
+    // A search that could not begin has no progress, and no command line that would work.
+    if (error && !isRunning && error.status !== 0 && state.cursors.every((cursor) => cursor.scanned === undefined)) {
+      return problem(error);
+    }
     return [
       card(isComplete ? plural(hits.length, "hit") : `${plural(hits.length, "hit")} so far`,
         h("div.row", h("span.small.faint", status()), !isComplete &&
