@@ -794,6 +794,9 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   /// What is wrong with this node, each in a sentence for its operator: a log directory that failed ...
   package var problems: [String] = []
 
+  /// Brokers only: its log directories.
+  package var disks: [WireDiskDescription] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -801,6 +804,379 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   fileprivate var _id: Int32? = nil
   fileprivate var _quorum: WireQuorumView? = nil
   fileprivate var _metadataOffset: Int64? = nil
+}
+
+package nonisolated struct WireDiskDescription: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var path: String = String()
+
+  /// Why the log directory can't be used; empty while it can.
+  package var error: String = String()
+
+  /// Of its file system; absent until the broker has looked.
+  package var totalBytes: Int64 {
+    get {_totalBytes ?? 0}
+    set {_totalBytes = newValue}
+  }
+  /// Returns true if `totalBytes` has been explicitly set.
+  package var hasTotalBytes: Bool {self._totalBytes != nil}
+  /// Clears the value of `totalBytes`. Subsequent reads from it will return its default value.
+  package mutating func clearTotalBytes() {self._totalBytes = nil}
+
+  package var freeBytes: Int64 {
+    get {_freeBytes ?? 0}
+    set {_freeBytes = newValue}
+  }
+  /// Returns true if `freeBytes` has been explicitly set.
+  package var hasFreeBytes: Bool {self._freeBytes != nil}
+  /// Clears the value of `freeBytes`. Subsequent reads from it will return its default value.
+  package mutating func clearFreeBytes() {self._freeBytes = nil}
+
+  /// When it will be full if it goes on filling as in the last hour; absent if it does not fill, or in a broker's first
+  /// minutes.
+  package var fullInSeconds: Int64 {
+    get {_fullInSeconds ?? 0}
+    set {_fullInSeconds = newValue}
+  }
+  /// Returns true if `fullInSeconds` has been explicitly set.
+  package var hasFullInSeconds: Bool {self._fullInSeconds != nil}
+  /// Clears the value of `fullInSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearFullInSeconds() {self._fullInSeconds = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _totalBytes: Int64? = nil
+  fileprivate var _freeBytes: Int64? = nil
+  fileprivate var _fullInSeconds: Int64? = nil
+}
+
+package nonisolated struct WireDescribeHealthRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireDescribeHealthResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Nobody has to do anything.
+  package var healthy: Bool {
+    get {_healthy ?? false}
+    set {_healthy = newValue}
+  }
+  /// Returns true if `healthy` has been explicitly set.
+  package var hasHealthy: Bool {self._healthy != nil}
+  /// Clears the value of `healthy`. Subsequent reads from it will return its default value.
+  package mutating func clearHealthy() {self._healthy = nil}
+
+  /// The most important thing to say; commands in it are between backticks.
+  package var sentence: String = String()
+
+  /// The controllers, then the brokers, by their ids.
+  package var nodes: [WireNodeHealth] = []
+
+  package var topics: Int32 {
+    get {_topics ?? 0}
+    set {_topics = newValue}
+  }
+  /// Returns true if `topics` has been explicitly set.
+  package var hasTopics: Bool {self._topics != nil}
+  /// Clears the value of `topics`. Subsequent reads from it will return its default value.
+  package mutating func clearTopics() {self._topics = nil}
+
+  package var partitions: Int32 {
+    get {_partitions ?? 0}
+    set {_partitions = newValue}
+  }
+  /// Returns true if `partitions` has been explicitly set.
+  package var hasPartitions: Bool {self._partitions != nil}
+  /// Clears the value of `partitions`. Subsequent reads from it will return its default value.
+  package mutating func clearPartitions() {self._partitions = nil}
+
+  /// Partitions with a replica that is not in sync, with too few in sync for acks=all, and without a leader.
+  package var underReplicated: Int32 {
+    get {_underReplicated ?? 0}
+    set {_underReplicated = newValue}
+  }
+  /// Returns true if `underReplicated` has been explicitly set.
+  package var hasUnderReplicated: Bool {self._underReplicated != nil}
+  /// Clears the value of `underReplicated`. Subsequent reads from it will return its default value.
+  package mutating func clearUnderReplicated() {self._underReplicated = nil}
+
+  package var underMinIsr: Int32 {
+    get {_underMinIsr ?? 0}
+    set {_underMinIsr = newValue}
+  }
+  /// Returns true if `underMinIsr` has been explicitly set.
+  package var hasUnderMinIsr: Bool {self._underMinIsr != nil}
+  /// Clears the value of `underMinIsr`. Subsequent reads from it will return its default value.
+  package mutating func clearUnderMinIsr() {self._underMinIsr = nil}
+
+  package var offline: Int32 {
+    get {_offline ?? 0}
+    set {_offline = newValue}
+  }
+  /// Returns true if `offline` has been explicitly set.
+  package var hasOffline: Bool {self._offline != nil}
+  /// Clears the value of `offline`. Subsequent reads from it will return its default value.
+  package mutating func clearOffline() {self._offline = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _healthy: Bool? = nil
+  fileprivate var _topics: Int32? = nil
+  fileprivate var _partitions: Int32? = nil
+  fileprivate var _underReplicated: Int32? = nil
+  fileprivate var _underMinIsr: Int32? = nil
+  fileprivate var _offline: Int32? = nil
+}
+
+package nonisolated struct WireNodeHealth: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var id: Int32 {
+    get {_id ?? 0}
+    set {_id = newValue}
+  }
+  /// Returns true if `id` has been explicitly set.
+  package var hasID: Bool {self._id != nil}
+  /// Clears the value of `id`. Subsequent reads from it will return its default value.
+  package mutating func clearID() {self._id = nil}
+
+  /// "broker" or "controller".
+  package var role: String = String()
+
+  /// It has answered just now; if not, `version`, `problems` and `disks` are not known.
+  package var reachable: Bool {
+    get {_reachable ?? false}
+    set {_reachable = newValue}
+  }
+  /// Returns true if `reachable` has been explicitly set.
+  package var hasReachable: Bool {self._reachable != nil}
+  /// Clears the value of `reachable`. Subsequent reads from it will return its default value.
+  package mutating func clearReachable() {self._reachable = nil}
+
+  package var version: String = String()
+
+  /// Whether it may be stopped without anybody else missing it, and why not.
+  package var safeToStop: Bool {
+    get {_safeToStop ?? false}
+    set {_safeToStop = newValue}
+  }
+  /// Returns true if `safeToStop` has been explicitly set.
+  package var hasSafeToStop: Bool {self._safeToStop != nil}
+  /// Clears the value of `safeToStop`. Subsequent reads from it will return its default value.
+  package mutating func clearSafeToStop() {self._safeToStop = nil}
+
+  package var unsafeReason: String = String()
+
+  package var problems: [String] = []
+
+  package var disks: [WireDiskDescription] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _id: Int32? = nil
+  fileprivate var _reachable: Bool? = nil
+  fileprivate var _safeToStop: Bool? = nil
+}
+
+package nonisolated struct WireDescribeChangesRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// 50 when 0, and 1,000 at most.
+  package var maxChanges: Int32 = 0
+
+  /// Only changes below this offset of the metadata log: `next_before_offset` of the answer before.
+  package var beforeOffset: Int64 {
+    get {_beforeOffset ?? 0}
+    set {_beforeOffset = newValue}
+  }
+  /// Returns true if `beforeOffset` has been explicitly set.
+  package var hasBeforeOffset: Bool {self._beforeOffset != nil}
+  /// Clears the value of `beforeOffset`. Subsequent reads from it will return its default value.
+  package mutating func clearBeforeOffset() {self._beforeOffset = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _beforeOffset: Int64? = nil
+}
+
+package nonisolated struct WireDescribeChangesResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The newest first. There may be fewer than were asked for though older ones exist: the work of one call is bounded.
+  package var changes: [WireClusterChange] = []
+
+  /// Where older changes are asked for; absent when the log has none.
+  package var nextBeforeOffset: Int64 {
+    get {_nextBeforeOffset ?? 0}
+    set {_nextBeforeOffset = newValue}
+  }
+  /// Returns true if `nextBeforeOffset` has been explicitly set.
+  package var hasNextBeforeOffset: Bool {self._nextBeforeOffset != nil}
+  /// Clears the value of `nextBeforeOffset`. Subsequent reads from it will return its default value.
+  package mutating func clearNextBeforeOffset() {self._nextBeforeOffset = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _nextBeforeOffset: Int64? = nil
+}
+
+/// What was decided at once, such as a broker's fencing with all the elections that follow from it.
+package nonisolated struct WireClusterChange: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Of its first record in the metadata log.
+  package var offset: Int64 {
+    get {_offset ?? 0}
+    set {_offset = newValue}
+  }
+  /// Returns true if `offset` has been explicitly set.
+  package var hasOffset: Bool {self._offset != nil}
+  /// Clears the value of `offset`. Subsequent reads from it will return its default value.
+  package mutating func clearOffset() {self._offset = nil}
+
+  /// Milliseconds since 1970.
+  package var timestamp: Int64 {
+    get {_timestamp ?? 0}
+    set {_timestamp = newValue}
+  }
+  /// Returns true if `timestamp` has been explicitly set.
+  package var hasTimestamp: Bool {self._timestamp != nil}
+  /// Clears the value of `timestamp`. Subsequent reads from it will return its default value.
+  package mutating func clearTimestamp() {self._timestamp = nil}
+
+  /// "controller", "broker", "disk", "topic", "partition", "config", "access" or "feature".
+  package var kind: String = String()
+
+  /// "Broker 3 was fenced; 12 partitions got new leaders"
+  package var sentence: String = String()
+
+  /// The topic and the node that it is about, if it is about one.
+  package var topic: String = String()
+
+  package var node: Int32 {
+    get {_node ?? 0}
+    set {_node = newValue}
+  }
+  /// Returns true if `node` has been explicitly set.
+  package var hasNode: Bool {self._node != nil}
+  /// Clears the value of `node`. Subsequent reads from it will return its default value.
+  package mutating func clearNode() {self._node = nil}
+
+  /// Something was lost or failed, as opposed to what was asked for or has recovered.
+  package var isTrouble: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _offset: Int64? = nil
+  fileprivate var _timestamp: Int64? = nil
+  fileprivate var _node: Int32? = nil
+}
+
+package nonisolated struct WirePlanDrainRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var brokers: [Int32] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WirePlanDrainResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// `topic`, `partition` and `replicas` are what AlterPartitionReassignments takes.
+  package var moves: [WirePlanDrainResponse.Move] = []
+
+  /// What all moves copy.
+  package var bytes: Int64 {
+    get {_bytes ?? 0}
+    set {_bytes = newValue}
+  }
+  /// Returns true if `bytes` has been explicitly set.
+  package var hasBytes: Bool {self._bytes != nil}
+  /// Clears the value of `bytes`. Subsequent reads from it will return its default value.
+  package mutating func clearBytes() {self._bytes = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package nonisolated struct Move: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    package var topic: String = String()
+
+    package var partition: Int32 {
+      get {_partition ?? 0}
+      set {_partition = newValue}
+    }
+    /// Returns true if `partition` has been explicitly set.
+    package var hasPartition: Bool {self._partition != nil}
+    /// Clears the value of `partition`. Subsequent reads from it will return its default value.
+    package mutating func clearPartition() {self._partition = nil}
+
+    package var replicas: [Int32] = []
+
+    /// The replicas that it has now.
+    package var from: [Int32] = []
+
+    package var bytes: Int64 {
+      get {_bytes ?? 0}
+      set {_bytes = newValue}
+    }
+    /// Returns true if `bytes` has been explicitly set.
+    package var hasBytes: Bool {self._bytes != nil}
+    /// Clears the value of `bytes`. Subsequent reads from it will return its default value.
+    package mutating func clearBytes() {self._bytes = nil}
+
+    package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    package init() {}
+
+    fileprivate var _partition: Int32? = nil
+    fileprivate var _bytes: Int64? = nil
+  }
+
+  package init() {}
+
+  fileprivate var _bytes: Int64? = nil
 }
 
 /// The metadata quorum, as one node sees it.
@@ -2965,7 +3341,7 @@ nonisolated extension WireDescribeNodeRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DescribeNodeResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}id\0\u{1}role\0\u{1}version\0\u{1}quorum\0\u{1}brokers\0\u{3}metadata_offset\0\u{1}problems\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}id\0\u{1}role\0\u{1}version\0\u{1}quorum\0\u{1}brokers\0\u{3}metadata_offset\0\u{1}problems\0\u{1}disks\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2981,6 +3357,7 @@ nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProt
       case 6: try { try decoder.decodeRepeatedMessageField(value: &self.brokers) }()
       case 7: try { try decoder.decodeSingularInt64Field(value: &self._metadataOffset) }()
       case 8: try { try decoder.decodeRepeatedStringField(value: &self.problems) }()
+      case 9: try { try decoder.decodeRepeatedMessageField(value: &self.disks) }()
       default: break
       }
     }
@@ -3015,6 +3392,9 @@ nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProt
     if !self.problems.isEmpty {
       try visitor.visitRepeatedStringField(value: self.problems, fieldNumber: 8)
     }
+    if !self.disks.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.disks, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3027,6 +3407,483 @@ nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProt
     if lhs.brokers != rhs.brokers {return false}
     if lhs._metadataOffset != rhs._metadataOffset {return false}
     if lhs.problems != rhs.problems {return false}
+    if lhs.disks != rhs.disks {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDiskDescription: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DiskDescription"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}path\0\u{1}error\0\u{3}total_bytes\0\u{3}free_bytes\0\u{3}full_in_seconds\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.path) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.error) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self._totalBytes) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self._freeBytes) }()
+      case 5: try { try decoder.decodeSingularInt64Field(value: &self._fullInSeconds) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.path.isEmpty {
+      try visitor.visitSingularStringField(value: self.path, fieldNumber: 1)
+    }
+    if !self.error.isEmpty {
+      try visitor.visitSingularStringField(value: self.error, fieldNumber: 2)
+    }
+    try { if let v = self._totalBytes {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 3)
+    } }()
+    try { if let v = self._freeBytes {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 4)
+    } }()
+    try { if let v = self._fullInSeconds {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireDiskDescription, rhs: WireDiskDescription) -> Bool {
+    if lhs.path != rhs.path {return false}
+    if lhs.error != rhs.error {return false}
+    if lhs._totalBytes != rhs._totalBytes {return false}
+    if lhs._freeBytes != rhs._freeBytes {return false}
+    if lhs._fullInSeconds != rhs._fullInSeconds {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDescribeHealthRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DescribeHealthRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireDescribeHealthRequest, rhs: WireDescribeHealthRequest) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDescribeHealthResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DescribeHealthResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}healthy\0\u{1}sentence\0\u{1}nodes\0\u{1}topics\0\u{1}partitions\0\u{3}under_replicated\0\u{3}under_min_isr\0\u{1}offline\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self._healthy) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.sentence) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.nodes) }()
+      case 4: try { try decoder.decodeSingularInt32Field(value: &self._topics) }()
+      case 5: try { try decoder.decodeSingularInt32Field(value: &self._partitions) }()
+      case 6: try { try decoder.decodeSingularInt32Field(value: &self._underReplicated) }()
+      case 7: try { try decoder.decodeSingularInt32Field(value: &self._underMinIsr) }()
+      case 8: try { try decoder.decodeSingularInt32Field(value: &self._offline) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._healthy {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 1)
+    } }()
+    if !self.sentence.isEmpty {
+      try visitor.visitSingularStringField(value: self.sentence, fieldNumber: 2)
+    }
+    if !self.nodes.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.nodes, fieldNumber: 3)
+    }
+    try { if let v = self._topics {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 4)
+    } }()
+    try { if let v = self._partitions {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 5)
+    } }()
+    try { if let v = self._underReplicated {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 6)
+    } }()
+    try { if let v = self._underMinIsr {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 7)
+    } }()
+    try { if let v = self._offline {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 8)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireDescribeHealthResponse, rhs: WireDescribeHealthResponse) -> Bool {
+    if lhs._healthy != rhs._healthy {return false}
+    if lhs.sentence != rhs.sentence {return false}
+    if lhs.nodes != rhs.nodes {return false}
+    if lhs._topics != rhs._topics {return false}
+    if lhs._partitions != rhs._partitions {return false}
+    if lhs._underReplicated != rhs._underReplicated {return false}
+    if lhs._underMinIsr != rhs._underMinIsr {return false}
+    if lhs._offline != rhs._offline {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireNodeHealth: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".NodeHealth"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}role\0\u{1}reachable\0\u{1}version\0\u{3}safe_to_stop\0\u{3}unsafe_reason\0\u{1}problems\0\u{1}disks\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularInt32Field(value: &self._id) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.role) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self._reachable) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.version) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self._safeToStop) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.unsafeReason) }()
+      case 7: try { try decoder.decodeRepeatedStringField(value: &self.problems) }()
+      case 8: try { try decoder.decodeRepeatedMessageField(value: &self.disks) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._id {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 1)
+    } }()
+    if !self.role.isEmpty {
+      try visitor.visitSingularStringField(value: self.role, fieldNumber: 2)
+    }
+    try { if let v = self._reachable {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 3)
+    } }()
+    if !self.version.isEmpty {
+      try visitor.visitSingularStringField(value: self.version, fieldNumber: 4)
+    }
+    try { if let v = self._safeToStop {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 5)
+    } }()
+    if !self.unsafeReason.isEmpty {
+      try visitor.visitSingularStringField(value: self.unsafeReason, fieldNumber: 6)
+    }
+    if !self.problems.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.problems, fieldNumber: 7)
+    }
+    if !self.disks.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.disks, fieldNumber: 8)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireNodeHealth, rhs: WireNodeHealth) -> Bool {
+    if lhs._id != rhs._id {return false}
+    if lhs.role != rhs.role {return false}
+    if lhs._reachable != rhs._reachable {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs._safeToStop != rhs._safeToStop {return false}
+    if lhs.unsafeReason != rhs.unsafeReason {return false}
+    if lhs.problems != rhs.problems {return false}
+    if lhs.disks != rhs.disks {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDescribeChangesRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DescribeChangesRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}max_changes\0\u{3}before_offset\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularInt32Field(value: &self.maxChanges) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self._beforeOffset) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.maxChanges != 0 {
+      try visitor.visitSingularInt32Field(value: self.maxChanges, fieldNumber: 1)
+    }
+    try { if let v = self._beforeOffset {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireDescribeChangesRequest, rhs: WireDescribeChangesRequest) -> Bool {
+    if lhs.maxChanges != rhs.maxChanges {return false}
+    if lhs._beforeOffset != rhs._beforeOffset {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDescribeChangesResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DescribeChangesResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}changes\0\u{3}next_before_offset\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.changes) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self._nextBeforeOffset) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.changes.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.changes, fieldNumber: 1)
+    }
+    try { if let v = self._nextBeforeOffset {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireDescribeChangesResponse, rhs: WireDescribeChangesResponse) -> Bool {
+    if lhs.changes != rhs.changes {return false}
+    if lhs._nextBeforeOffset != rhs._nextBeforeOffset {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireClusterChange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".ClusterChange"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}timestamp\0\u{1}kind\0\u{1}sentence\0\u{1}topic\0\u{1}node\0\u{3}is_trouble\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularInt64Field(value: &self._offset) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self._timestamp) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.kind) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.sentence) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.topic) }()
+      case 6: try { try decoder.decodeSingularInt32Field(value: &self._node) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.isTrouble) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._offset {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 1)
+    } }()
+    try { if let v = self._timestamp {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 2)
+    } }()
+    if !self.kind.isEmpty {
+      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 3)
+    }
+    if !self.sentence.isEmpty {
+      try visitor.visitSingularStringField(value: self.sentence, fieldNumber: 4)
+    }
+    if !self.topic.isEmpty {
+      try visitor.visitSingularStringField(value: self.topic, fieldNumber: 5)
+    }
+    try { if let v = self._node {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 6)
+    } }()
+    if self.isTrouble != false {
+      try visitor.visitSingularBoolField(value: self.isTrouble, fieldNumber: 7)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireClusterChange, rhs: WireClusterChange) -> Bool {
+    if lhs._offset != rhs._offset {return false}
+    if lhs._timestamp != rhs._timestamp {return false}
+    if lhs.kind != rhs.kind {return false}
+    if lhs.sentence != rhs.sentence {return false}
+    if lhs.topic != rhs.topic {return false}
+    if lhs._node != rhs._node {return false}
+    if lhs.isTrouble != rhs.isTrouble {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WirePlanDrainRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".PlanDrainRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}brokers\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedInt32Field(value: &self.brokers) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.brokers.isEmpty {
+      try visitor.visitPackedInt32Field(value: self.brokers, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WirePlanDrainRequest, rhs: WirePlanDrainRequest) -> Bool {
+    if lhs.brokers != rhs.brokers {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WirePlanDrainResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".PlanDrainResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}moves\0\u{1}bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.moves) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self._bytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.moves.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.moves, fieldNumber: 1)
+    }
+    try { if let v = self._bytes {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WirePlanDrainResponse, rhs: WirePlanDrainResponse) -> Bool {
+    if lhs.moves != rhs.moves {return false}
+    if lhs._bytes != rhs._bytes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WirePlanDrainResponse.Move: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = WirePlanDrainResponse.protoMessageName + ".Move"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}replicas\0\u{1}from\0\u{1}bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.topic) }()
+      case 2: try { try decoder.decodeSingularInt32Field(value: &self._partition) }()
+      case 3: try { try decoder.decodeRepeatedInt32Field(value: &self.replicas) }()
+      case 4: try { try decoder.decodeRepeatedInt32Field(value: &self.from) }()
+      case 5: try { try decoder.decodeSingularInt64Field(value: &self._bytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.topic.isEmpty {
+      try visitor.visitSingularStringField(value: self.topic, fieldNumber: 1)
+    }
+    try { if let v = self._partition {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 2)
+    } }()
+    if !self.replicas.isEmpty {
+      try visitor.visitPackedInt32Field(value: self.replicas, fieldNumber: 3)
+    }
+    if !self.from.isEmpty {
+      try visitor.visitPackedInt32Field(value: self.from, fieldNumber: 4)
+    }
+    try { if let v = self._bytes {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WirePlanDrainResponse.Move, rhs: WirePlanDrainResponse.Move) -> Bool {
+    if lhs.topic != rhs.topic {return false}
+    if lhs._partition != rhs._partition {return false}
+    if lhs.replicas != rhs.replicas {return false}
+    if lhs.from != rhs.from {return false}
+    if lhs._bytes != rhs._bytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

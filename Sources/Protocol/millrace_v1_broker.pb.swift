@@ -879,6 +879,212 @@ package nonisolated struct WireListOffsetsResponse: Sendable {
   fileprivate var _leaderEpoch: Int32? = nil
 }
 
+/// A record is a hit if it meets all conditions that are given; without any, every record is one.
+package nonisolated struct WireSearchRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var topic: String = String()
+
+  package var partition: Int32 = 0
+
+  /// The whole key, as `text` or `bytes`.
+  package var key: WirePayload {
+    get {_key ?? WirePayload()}
+    set {_key = newValue}
+  }
+  /// Returns true if `key` has been explicitly set.
+  package var hasKey: Bool {self._key != nil}
+  /// Clears the value of `key`. Subsequent reads from it will return its default value.
+  package mutating func clearKey() {self._key = nil}
+
+  /// The record has a header of this name; with `header_value`, one that has this whole value.
+  package var headerName: String = String()
+
+  package var headerValue: WirePayload {
+    get {_headerValue ?? WirePayload()}
+    set {_headerValue = newValue}
+  }
+  /// Returns true if `headerValue` has been explicitly set.
+  package var hasHeaderValue: Bool {self._headerValue != nil}
+  /// Clears the value of `headerValue`. Subsequent reads from it will return its default value.
+  package mutating func clearHeaderValue() {self._headerValue = nil}
+
+  /// These bytes are somewhere in the key or in the value. Upper and lower case differ.
+  package var text: String = String()
+
+  /// The value is JSON that has something at this path: `customer.id`, `$.items[0].sku`, `items[*].sku`, `["a.b"]`.
+  package var jsonPath: String = String()
+
+  /// What is at `json_path` is a string with this text, or is a number, `true`, `false` or `null` written so.
+  package var jsonValue: String {
+    get {_jsonValue ?? String()}
+    set {_jsonValue = newValue}
+  }
+  /// Returns true if `jsonValue` has been explicitly set.
+  package var hasJsonValue: Bool {self._jsonValue != nil}
+  /// Clears the value of `jsonValue`. Subsequent reads from it will return its default value.
+  package mutating func clearJsonValue() {self._jsonValue = nil}
+
+  /// The record's timestamp, in milliseconds since 1970; the end is exclusive. Timestamps need not be in order, but the
+  /// search ends once 8 MiB of batches in a row begin at `to_time` or later.
+  package var fromTime: Int64 {
+    get {_fromTime ?? 0}
+    set {_fromTime = newValue}
+  }
+  /// Returns true if `fromTime` has been explicitly set.
+  package var hasFromTime: Bool {self._fromTime != nil}
+  /// Clears the value of `fromTime`. Subsequent reads from it will return its default value.
+  package mutating func clearFromTime() {self._fromTime = nil}
+
+  package var toTime: Int64 {
+    get {_toTime ?? 0}
+    set {_toTime = newValue}
+  }
+  /// Returns true if `toTime` has been explicitly set.
+  package var hasToTime: Bool {self._toTime != nil}
+  /// Clears the value of `toTime`. Subsequent reads from it will return its default value.
+  package mutating func clearToTime() {self._toTime = nil}
+
+  /// The record's offset; the end is exclusive. Offsets that the log does not have are no error.
+  package var fromOffset: Int64 {
+    get {_fromOffset ?? 0}
+    set {_fromOffset = newValue}
+  }
+  /// Returns true if `fromOffset` has been explicitly set.
+  package var hasFromOffset: Bool {self._fromOffset != nil}
+  /// Clears the value of `fromOffset`. Subsequent reads from it will return its default value.
+  package mutating func clearFromOffset() {self._fromOffset = nil}
+
+  package var toOffset: Int64 {
+    get {_toOffset ?? 0}
+    set {_toOffset = newValue}
+  }
+  /// Returns true if `toOffset` has been explicitly set.
+  package var hasToOffset: Bool {self._toOffset != nil}
+  /// Clears the value of `toOffset`. Subsequent reads from it will return its default value.
+  package mutating func clearToOffset() {self._toOffset = nil}
+
+  /// Unset means ISOLATION_READ_COMMITTED here.
+  package var isolation: WireIsolation = .unspecified
+
+  /// The answer comes once there are so many hits; 100 when 0, and 1,000 at most.
+  package var maxHits: Int32 = 0
+
+  /// The key, the value, and all headers of a hit together are each cut to so many bytes; 4 KiB when 0, and 8 MiB at most.
+  /// A hit has 1,000 headers at most.
+  package var maxHitBytes: Int32 = 0
+
+  /// The answer comes once so many bytes of the log were looked through; 1 GiB when 0, and at most. It also comes after
+  /// a quarter of a second, and with 4 MiB of hits.
+  package var maxScanBytes: Int64 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _key: WirePayload? = nil
+  fileprivate var _headerValue: WirePayload? = nil
+  fileprivate var _jsonValue: String? = nil
+  fileprivate var _fromTime: Int64? = nil
+  fileprivate var _toTime: Int64? = nil
+  fileprivate var _fromOffset: Int64? = nil
+  fileprivate var _toOffset: Int64? = nil
+}
+
+package nonisolated struct WireSearchResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// By their offsets.
+  package var hits: [WireSearchHit] = []
+
+  /// The `from_offset` of the next call; absent when the search is complete.
+  package var nextOffset: Int64 {
+    get {_nextOffset ?? 0}
+    set {_nextOffset = newValue}
+  }
+  /// Returns true if `nextOffset` has been explicitly set.
+  package var hasNextOffset: Bool {self._nextOffset != nil}
+  /// Clears the value of `nextOffset`. Subsequent reads from it will return its default value.
+  package mutating func clearNextOffset() {self._nextOffset = nil}
+
+  /// Where the search ends, exclusive. As `to_offset` of the next call it keeps a search from following new records.
+  package var endOffset: Int64 {
+    get {_endOffset ?? 0}
+    set {_endOffset = newValue}
+  }
+  /// Returns true if `endOffset` has been explicitly set.
+  package var hasEndOffset: Bool {self._endOffset != nil}
+  /// Clears the value of `endOffset`. Subsequent reads from it will return its default value.
+  package mutating func clearEndOffset() {self._endOffset = nil}
+
+  /// About how many bytes of the log this call has come past, and how many lie between `next_offset` and `end_offset`.
+  package var scannedBytes: Int64 {
+    get {_scannedBytes ?? 0}
+    set {_scannedBytes = newValue}
+  }
+  /// Returns true if `scannedBytes` has been explicitly set.
+  package var hasScannedBytes: Bool {self._scannedBytes != nil}
+  /// Clears the value of `scannedBytes`. Subsequent reads from it will return its default value.
+  package mutating func clearScannedBytes() {self._scannedBytes = nil}
+
+  package var remainingBytes: Int64 {
+    get {_remainingBytes ?? 0}
+    set {_remainingBytes = newValue}
+  }
+  /// Returns true if `remainingBytes` has been explicitly set.
+  package var hasRemainingBytes: Bool {self._remainingBytes != nil}
+  /// Clears the value of `remainingBytes`. Subsequent reads from it will return its default value.
+  package mutating func clearRemainingBytes() {self._remainingBytes = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _nextOffset: Int64? = nil
+  fileprivate var _endOffset: Int64? = nil
+  fileprivate var _scannedBytes: Int64? = nil
+  fileprivate var _remainingBytes: Int64? = nil
+}
+
+package nonisolated struct WireSearchHit: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var record: WireRecord {
+    get {_record ?? WireRecord()}
+    set {_record = newValue}
+  }
+  /// Returns true if `record` has been explicitly set.
+  package var hasRecord: Bool {self._record != nil}
+  /// Clears the value of `record`. Subsequent reads from it will return its default value.
+  package mutating func clearRecord() {self._record = nil}
+
+  /// Something of the record was cut off or left out; Fetch gives all of it.
+  package var truncated: Bool = false
+
+  /// The size of the whole value; absent if there is none.
+  package var valueBytes: Int32 {
+    get {_valueBytes ?? 0}
+    set {_valueBytes = newValue}
+  }
+  /// Returns true if `valueBytes` has been explicitly set.
+  package var hasValueBytes: Bool {self._valueBytes != nil}
+  /// Clears the value of `valueBytes`. Subsequent reads from it will return its default value.
+  package mutating func clearValueBytes() {self._valueBytes = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _record: WireRecord? = nil
+  fileprivate var _valueBytes: Int32? = nil
+}
+
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "millrace.v1"
@@ -1920,6 +2126,213 @@ nonisolated extension WireListOffsetsResponse: SwiftProtobuf.Message, SwiftProto
     if lhs._timestamp != rhs._timestamp {return false}
     if lhs._leaderEpoch != rhs._leaderEpoch {return false}
     if lhs.unconfirmedMs != rhs.unconfirmedMs {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireSearchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".SearchRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}key\0\u{3}header_name\0\u{3}header_value\0\u{1}text\0\u{3}json_path\0\u{3}json_value\0\u{3}from_time\0\u{3}to_time\0\u{3}from_offset\0\u{3}to_offset\0\u{1}isolation\0\u{3}max_hits\0\u{3}max_hit_bytes\0\u{3}max_scan_bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.topic) }()
+      case 2: try { try decoder.decodeSingularInt32Field(value: &self.partition) }()
+      case 3: try { try decoder.decodeSingularMessageField(value: &self._key) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.headerName) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._headerValue) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.text) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.jsonPath) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self._jsonValue) }()
+      case 9: try { try decoder.decodeSingularInt64Field(value: &self._fromTime) }()
+      case 10: try { try decoder.decodeSingularInt64Field(value: &self._toTime) }()
+      case 11: try { try decoder.decodeSingularInt64Field(value: &self._fromOffset) }()
+      case 12: try { try decoder.decodeSingularInt64Field(value: &self._toOffset) }()
+      case 13: try { try decoder.decodeSingularEnumField(value: &self.isolation) }()
+      case 14: try { try decoder.decodeSingularInt32Field(value: &self.maxHits) }()
+      case 15: try { try decoder.decodeSingularInt32Field(value: &self.maxHitBytes) }()
+      case 16: try { try decoder.decodeSingularInt64Field(value: &self.maxScanBytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.topic.isEmpty {
+      try visitor.visitSingularStringField(value: self.topic, fieldNumber: 1)
+    }
+    if self.partition != 0 {
+      try visitor.visitSingularInt32Field(value: self.partition, fieldNumber: 2)
+    }
+    try { if let v = self._key {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    } }()
+    if !self.headerName.isEmpty {
+      try visitor.visitSingularStringField(value: self.headerName, fieldNumber: 4)
+    }
+    try { if let v = self._headerValue {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
+    if !self.text.isEmpty {
+      try visitor.visitSingularStringField(value: self.text, fieldNumber: 6)
+    }
+    if !self.jsonPath.isEmpty {
+      try visitor.visitSingularStringField(value: self.jsonPath, fieldNumber: 7)
+    }
+    try { if let v = self._jsonValue {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 8)
+    } }()
+    try { if let v = self._fromTime {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 9)
+    } }()
+    try { if let v = self._toTime {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 10)
+    } }()
+    try { if let v = self._fromOffset {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 11)
+    } }()
+    try { if let v = self._toOffset {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 12)
+    } }()
+    if self.isolation != .unspecified {
+      try visitor.visitSingularEnumField(value: self.isolation, fieldNumber: 13)
+    }
+    if self.maxHits != 0 {
+      try visitor.visitSingularInt32Field(value: self.maxHits, fieldNumber: 14)
+    }
+    if self.maxHitBytes != 0 {
+      try visitor.visitSingularInt32Field(value: self.maxHitBytes, fieldNumber: 15)
+    }
+    if self.maxScanBytes != 0 {
+      try visitor.visitSingularInt64Field(value: self.maxScanBytes, fieldNumber: 16)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireSearchRequest, rhs: WireSearchRequest) -> Bool {
+    if lhs.topic != rhs.topic {return false}
+    if lhs.partition != rhs.partition {return false}
+    if lhs._key != rhs._key {return false}
+    if lhs.headerName != rhs.headerName {return false}
+    if lhs._headerValue != rhs._headerValue {return false}
+    if lhs.text != rhs.text {return false}
+    if lhs.jsonPath != rhs.jsonPath {return false}
+    if lhs._jsonValue != rhs._jsonValue {return false}
+    if lhs._fromTime != rhs._fromTime {return false}
+    if lhs._toTime != rhs._toTime {return false}
+    if lhs._fromOffset != rhs._fromOffset {return false}
+    if lhs._toOffset != rhs._toOffset {return false}
+    if lhs.isolation != rhs.isolation {return false}
+    if lhs.maxHits != rhs.maxHits {return false}
+    if lhs.maxHitBytes != rhs.maxHitBytes {return false}
+    if lhs.maxScanBytes != rhs.maxScanBytes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireSearchResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".SearchResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}hits\0\u{3}next_offset\0\u{3}end_offset\0\u{3}scanned_bytes\0\u{3}remaining_bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.hits) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self._nextOffset) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self._endOffset) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self._scannedBytes) }()
+      case 5: try { try decoder.decodeSingularInt64Field(value: &self._remainingBytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.hits.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.hits, fieldNumber: 1)
+    }
+    try { if let v = self._nextOffset {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 2)
+    } }()
+    try { if let v = self._endOffset {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 3)
+    } }()
+    try { if let v = self._scannedBytes {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 4)
+    } }()
+    try { if let v = self._remainingBytes {
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireSearchResponse, rhs: WireSearchResponse) -> Bool {
+    if lhs.hits != rhs.hits {return false}
+    if lhs._nextOffset != rhs._nextOffset {return false}
+    if lhs._endOffset != rhs._endOffset {return false}
+    if lhs._scannedBytes != rhs._scannedBytes {return false}
+    if lhs._remainingBytes != rhs._remainingBytes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireSearchHit: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".SearchHit"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}record\0\u{1}truncated\0\u{3}value_bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._record) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.truncated) }()
+      case 3: try { try decoder.decodeSingularInt32Field(value: &self._valueBytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._record {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if self.truncated != false {
+      try visitor.visitSingularBoolField(value: self.truncated, fieldNumber: 2)
+    }
+    try { if let v = self._valueBytes {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 3)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireSearchHit, rhs: WireSearchHit) -> Bool {
+    if lhs._record != rhs._record {return false}
+    if lhs.truncated != rhs.truncated {return false}
+    if lhs._valueBytes != rhs._valueBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
