@@ -1,0 +1,240 @@
+package import Essentials
+
+/// Says of a JSON text whether it has something, or a certain value, at a path.
+///
+/// The text is walked once and never made into values. What lies beside the path is passed over without being checked,
+/// and a text that stops making sense before the path is reached does not match.
+package struct JSONCondition: Sendable {
+    enum Step: Equatable, Sendable {
+        case member([UInt8])
+        case element(Int)
+        /// Any member or element.
+        case any
+    }
+
+    /// As it was written.
+    package let path: String
+    /// The text of a string, or a number, `true`, `false` or `null` as it is written; `nil` for anything.
+    package let value: String?
+    let steps: [Step]
+    private let valueBytes: [UInt8]?
+    /// Bytes that a text has if it matches, unless it writes them with `\u`.
+    private let needles: [[UInt8]]
+
+    /// The walk calls itself once for each step, so this bounds its stack.
+    private static let maxSteps = 32
+
+    /// - Parameter path: such as `customer.id`, `$.items[0].sku`, `items[*].sku` or `["a.b"]`.
+    /// - Throws: `INVALID_REQUEST` if that is no path.
+    package init(path: String, value: String?) throws(Failure) {
+        guard let steps = Self.steps(of: path), steps.count <= Self.maxSteps else {
+            throw Failure(
+                .invalidRequest,
+                "'\(path.prefix(100))' is no JSON path: write up to \(Self.maxSteps) steps, as in customer.id,"
+                    + #" items[0].sku, items[*].sku or ["a.b"]"#)
+        }
+        self.path = path
+        self.value = value
+        self.steps = steps
+        valueBytes = value.map { Array($0.utf8) }
+        var needles = valueBytes.map { [$0] } ?? []
+        if case .member(let name)? = steps.last { needles.append(name) }
+        self.needles = needles.filter { needle in
+            !needle.contains { $0 < 0x20 || $0 == .quote || $0 == .backslash || $0 == .slash }
+        }
+    }
+
+    private static func steps(of path: String) -> [Step]? {
+        var rest = Array(path.utf8)[...]
+        if rest.first == UInt8(ascii: "$"), rest.dropFirst().first.map(isSeparator) ?? true {
+            rest = rest.dropFirst()
+        } else if rest.first.map(isSeparator) != true {
+            rest = [.dot] + rest
+        }
+        var steps: [Step] = []
+        while let separator = rest.popFirst() {
+            if separator == .dot {
+                let name = rest.prefix { !isSeparator($0) }
+                guard !name.isEmpty else { return nil }
+                steps.append(name == [.star] ? .any : .member(Array(name)))
+                rest = rest.dropFirst(name.count)
+            } else {
+                guard separator == .openBracket, let step = bracketed(&rest),
+                    rest.popFirst() == .closeBracket
+                else { return nil }
+                steps.append(step)
+            }
+        }
+        return steps
+    }
+
+    private static func isSeparator(_ byte: UInt8) -> Bool { byte == .dot || byte == .openBracket }
+
+    private static func bracketed(_ rest: inout ArraySlice<UInt8>) -> Step? {
+        if let quote = rest.first, quote == .quote || quote == UInt8(ascii: "'") {
+            let name = rest.dropFirst().prefix { $0 != quote }
+            rest = rest.dropFirst(name.count + 2)
+            return .member(Array(name))
+        }
+        let text = rest.prefix { $0 != .closeBracket }
+        rest = rest.dropFirst(text.count)
+        if text == [.star] { return .any }
+        return UInt32(String(decoding: text, as: UTF8.self)).map { .element(Int($0)) }
+    }
+
+    /// `false` if no JSON text among these bytes can match; much faster than `matches`.
+    func mayMatch(within bytes: UnsafeRawBufferPointer) -> Bool {
+        if needles.allSatisfy({ bytes.has($0) }) { return true }
+        guard let first = bytes.find(.backslash) else { return false }
+        return bytes.part(first..<bytes.count).has([.backslash, UInt8(ascii: "u")])
+    }
+
+    func matches(_ text: UnsafeRawBufferPointer) -> Bool {
+        var walk = JSONWalk(bytes: text)
+        return mayMatch(within: text) && walk.finds(steps[...], valueBytes) == true
+    }
+}
+
+/// A place in a JSON text that only moves forward.
+private struct JSONWalk {
+    let bytes: UnsafeRawBufferPointer
+    var position = 0
+
+    /// Looks into the value that begins here, and ends behind it unless it matches; `nil` if the text is no JSON.
+    mutating func finds(_ steps: ArraySlice<JSONCondition.Step>, _ wanted: [UInt8]?) -> Bool? {
+        guard let first = peek() else { return nil }
+        let isContainer = first == .openBrace || first == .openBracket
+        guard let step = steps.first else {
+            if isContainer { return wanted == nil ? true : passValue() }
+            if first == .quote {
+                return string().map { text in wanted.map { Self.spells(text, $0) } ?? true }
+            }
+            return word().map { text in wanted.map { text.equals($0) } ?? true }
+        }
+        guard isContainer else { return passValue() }
+        let end: UInt8 = first == .openBrace ? .closeBrace : .closeBracket
+        position += 1
+        if take(end) { return false }
+        var index = 0
+        repeat {
+            var isOnPath = step == .any
+            if first == .openBrace {
+                guard peek() == .quote, let name = string(), take(.colon) else { return nil }
+                if case .member(let member) = step { isOnPath = Self.spells(name, member) }
+            } else if step == .element(index) {
+                isOnPath = true
+            }
+            let found = isOnPath ? finds(steps.dropFirst(), wanted) : passValue()
+            guard found == false else { return found }
+            index += 1
+        } while take(.comma)
+        return take(end) ? false : nil
+    }
+
+    /// Passes over a value of any depth, in which nothing is found; `nil` if it does not end.
+    private mutating func passValue() -> Bool? {
+        var depth = 0
+        repeat {
+            switch peek() {
+            case nil: return nil
+            case UInt8.quote?: guard string() != nil else { return nil }
+            case UInt8.openBrace?, UInt8.openBracket?:
+                depth += 1
+                position += 1
+            case UInt8.closeBrace?, UInt8.closeBracket?:
+                depth -= 1
+                position += 1
+            case UInt8.comma?, UInt8.colon?: position += 1
+            case _?: guard word() != nil else { return nil }
+            }
+        } while depth > 0
+        return depth == 0 ? false : nil
+    }
+
+    /// The next byte that is no white space.
+    private mutating func peek() -> UInt8? {
+        while position < bytes.count, bytes[position] <= 0x20 { position += 1 }
+        return position < bytes.count ? bytes[position] : nil
+    }
+
+    private mutating func take(_ byte: UInt8) -> Bool {
+        guard peek() == byte else { return false }
+        position += 1
+        return true
+    }
+
+    /// What is between the quotes of the string that begins here.
+    private mutating func string() -> UnsafeRawBufferPointer? {
+        let start = position + 1
+        var end = start
+        while end < bytes.count, bytes[end] != .quote { end += bytes[end] == .backslash ? 2 : 1 }
+        guard end < bytes.count else { return nil }
+        position = end + 1
+        return bytes.part(start..<end)
+    }
+
+    /// The number, `true`, `false` or `null` that begins here.
+    private mutating func word() -> UnsafeRawBufferPointer? {
+        let start = position
+        while position < bytes.count, bytes[position].isOfWord { position += 1 }
+        return position > start ? bytes.part(start..<position) : nil
+    }
+
+    /// Whether the inside of a JSON string stands for `wanted`.
+    private static func spells(_ text: UnsafeRawBufferPointer, _ wanted: [UInt8]) -> Bool {
+        // An escape is longer than what it stands for, but never more than six times as long.
+        guard text.count >= wanted.count, text.count / 6 <= wanted.count else { return false }
+        guard text.find(.backslash) != nil else { return text.equals(wanted) }
+        var plain: [UInt8] = []
+        var rest = text[...]
+        while let byte = rest.popFirst() {
+            guard byte == .backslash, let escaped = rest.popFirst() else {
+                plain.append(byte)
+                continue
+            }
+            switch escaped {
+            case UInt8(ascii: "b"): plain.append(0x08)
+            case UInt8(ascii: "f"): plain.append(0x0C)
+            case UInt8(ascii: "n"): plain.append(0x0A)
+            case UInt8(ascii: "r"): plain.append(0x0D)
+            case UInt8(ascii: "t"): plain.append(0x09)
+            case UInt8(ascii: "u"):
+                guard let first = codeUnit(&rest) else { return false }
+                var units = [first]
+                if UTF16.isLeadSurrogate(first), rest.starts(with: #"\u"#.utf8) {
+                    rest = rest.dropFirst(2)
+                    guard let second = codeUnit(&rest) else { return false }
+                    units.append(second)
+                }
+                plain += String(decoding: units, as: UTF16.self).utf8
+            default: plain.append(escaped)
+            }
+        }
+        return plain == wanted
+    }
+
+    private static func codeUnit(_ rest: inout Slice<UnsafeRawBufferPointer>) -> UInt16? {
+        defer { rest = rest.dropFirst(4) }
+        return UInt16(String(decoding: rest.prefix(4), as: UTF8.self), radix: 16)
+    }
+}
+
+extension UInt8 {
+    fileprivate static var quote: UInt8 { UInt8(ascii: "\"") }
+    fileprivate static var backslash: UInt8 { UInt8(ascii: "\\") }
+    fileprivate static var slash: UInt8 { UInt8(ascii: "/") }
+    fileprivate static var dot: UInt8 { UInt8(ascii: ".") }
+    fileprivate static var star: UInt8 { UInt8(ascii: "*") }
+    fileprivate static var comma: UInt8 { UInt8(ascii: ",") }
+    fileprivate static var colon: UInt8 { UInt8(ascii: ":") }
+    fileprivate static var openBrace: UInt8 { UInt8(ascii: "{") }
+    fileprivate static var closeBrace: UInt8 { UInt8(ascii: "}") }
+    fileprivate static var openBracket: UInt8 { UInt8(ascii: "[") }
+    fileprivate static var closeBracket: UInt8 { UInt8(ascii: "]") }
+
+    /// Whether it may be part of a number, or of `true`, `false` or `null`.
+    fileprivate var isOfWord: Bool {
+        self &- UInt8(ascii: "0") < 10 || (self | 0x20) &- UInt8(ascii: "a") < 26 || self == .dot
+            || self == UInt8(ascii: "-") || self == UInt8(ascii: "+")
+    }
+}

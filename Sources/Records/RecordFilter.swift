@@ -1,0 +1,211 @@
+package import Essentials
+package import NIOCore
+
+/// What a record has to be like to be found; it has to meet every condition that is set.
+package struct RecordFilter: Sendable {
+    /// The whole key.
+    package var key: [UInt8]?
+    /// The name of one of its headers, and, if that is set, the whole value of the same header.
+    package var headerName: [UInt8]?
+    package var headerValue: [UInt8]?
+    /// Somewhere in the key or in the value.
+    package var text: [UInt8]?
+    /// Of the value.
+    package var json: JSONCondition?
+    /// In milliseconds since 1970; the end is exclusive.
+    package var fromTime: Int64?
+    package var toTime: Int64?
+
+    package init() {}
+
+    /// `false` if no record of a whole batch can match, as far as that shows without parsing or unpacking any.
+    package func mayMatch(_ header: RecordBatchHeader, _ batch: UnsafeRawBufferPointer) -> Bool {
+        guard !header.isControl, header.recordCount > 0, header.maxTimestamp >= fromTime ?? .min
+        else { return false }
+        return header.compression != .some(.none)
+            || mayMatch(within: batch.part(RecordBatchHeader.size..<batch.count))
+    }
+
+    /// Whether the batch begins at `toTime` or later.
+    package func isLate(_ header: RecordBatchHeader) -> Bool {
+        guard let toTime else { return false }
+        // In a compacted batch the base timestamp may be a later time, at which its tombstones go.
+        return header.maxTimestamp >= toTime
+            && (header.timestampType == .logAppendTime || header.baseTimestamp >= toTime)
+    }
+
+    /// Keys, values and headers lie in uncompressed records as they are, so what is wanted must be there somewhere.
+    fileprivate func mayMatch(within records: UnsafeRawBufferPointer) -> Bool {
+        if let text, !records.has(text) { return false }
+        if let key, !records.has(key) { return false }
+        if let headerValue, !records.has(headerValue) { return false }
+        if let headerName, !records.has(headerName) { return false }
+        return json?.mayMatch(within: records) ?? true
+    }
+
+    /// Judges all of a record but its headers.
+    fileprivate func matches(
+        _ layout: RecordLayout, timestamp: Int64, in records: UnsafeRawBufferPointer
+    ) -> Bool {
+        if let fromTime, timestamp < fromTime { return false }
+        if let toTime, timestamp >= toTime { return false }
+        let (ownKey, value) = (layout.key.map(records.part), layout.value.map(records.part))
+        if let key, ownKey?.equals(key) != true { return false }
+        if let text, value?.has(text) != true, ownKey?.has(text) != true { return false }
+        if let json, value.map(json.matches) != true { return false }
+        return true
+    }
+}
+
+/// A record that was found, in memory of its own.
+package struct RecordHit: Hashable, Sendable {
+    package var record: Record
+    /// Something of the record was cut off or left out.
+    package var isTruncated: Bool
+    /// The size of the whole value.
+    package var valueBytes: Int?
+
+    package init(record: Record, isTruncated: Bool, valueBytes: Int?) {
+        self.record = record
+        self.isTruncated = isTruncated
+        self.valueBytes = valueBytes
+    }
+}
+
+/// Gathers the records that match a filter, from batches that are handed to it in the order of their offsets.
+package struct RecordSearch: Sendable {
+    package let filter: RecordFilter
+    private let maxHits: Int
+    private let maxHitBytes: Int
+    package private(set) var hits: [RecordHit] = []
+    private var bytesOfHits = 0
+
+    private static let maxBytesOfHits = 4 << 20
+    private static let maxHeaders = 1_000
+    /// What a hit, and each of its headers, counts for by itself.
+    private static let overheadBytes = 64
+    /// One call unpacks no further batch after so many bytes, as a few compressed bytes may stand for very many.
+    private static let maxUnpackedBytes = 8 << 20
+
+    /// - Parameter maxHitBytes: what the key, the value, and all headers of a hit together are each cut to.
+    package init(_ filter: RecordFilter, maxHits: Int, maxHitBytes: Int) {
+        self.filter = filter
+        self.maxHits = maxHits
+        self.maxHitBytes = maxHitBytes
+    }
+
+    /// No more hits are taken.
+    package var isFull: Bool { hits.count >= maxHits || bytesOfHits >= Self.maxBytesOfHits }
+
+    /// Looks through whole batches, whose checksums were compared and between which others may be missing.
+    ///
+    /// - Returns: where to go on, if it has stopped early because it is full or has unpacked much.
+    package mutating func look(
+        through batches: ByteBuffer, at offsets: Range<Offset>, leavingOut aborted: AbortedRecords
+    ) throws(RecordError) -> Offset? {
+        try batches.withBytes { bytes throws(RecordError) -> Offset? in
+            var (start, unpackedBytes) = (0, 0)
+            while start < bytes.count {
+                let header = try RecordBatchHeader(ofWholeBatch: bytes, at: start)
+                guard unpackedBytes < Self.maxUnpackedBytes else { return header.baseOffset }
+                let stored = bytes.part(start + RecordBatchHeader.size..<start + header.totalSize)
+                start += header.totalSize
+                guard !header.isControl, header.recordCount > 0, !aborted.contains(header),
+                    let codec = header.compression
+                else { continue }
+                let next: Offset?
+                if codec == .none {
+                    next = try look(through: stored, of: header, at: offsets)
+                } else {
+                    let unpacked = try codec.decompress(stored)
+                    unpackedBytes += unpacked.readableBytes
+                    next = try unpacked.withBytes { records throws(RecordError) -> Offset? in
+                        guard filter.mayMatch(within: records) else { return nil }
+                        return try look(through: records, of: header, at: offsets)
+                    }
+                }
+                if let next { return next }
+            }
+            return nil
+        }
+    }
+
+    /// Returns where to go on if this has become full.
+    private mutating func look(
+        through records: UnsafeRawBufferPointer, of batch: RecordBatchHeader,
+        at offsets: Range<Offset>
+    ) throws(RecordError) -> Offset? {
+        var position = 0
+        for index in 0..<Int(batch.recordCount) {
+            var cursor = ByteCursor(records, from: position)
+            let layout = try RecordLayout(&cursor, index: index)
+            position = layout.end
+            guard layout.offsetDelta >= 0, layout.offsetDelta <= Int(batch.lastOffsetDelta) else {
+                throw .invalidRecord(index: index, "its offset lies outside its batch")
+            }
+            let offset = batch.baseOffset + Int64(layout.offsetDelta)
+            let timestamp =
+                batch.timestampType == .logAppendTime
+                ? batch.maxTimestamp : batch.baseTimestamp &+ layout.timestampDelta
+            guard offsets.contains(offset),
+                filter.matches(layout, timestamp: timestamp, in: records),
+                try hasHeader(layout, index: index, in: records)
+            else { continue }
+            try take(layout, index: index, offset: offset, timestamp: timestamp, from: records)
+            if isFull { return offset + 1 }
+        }
+        return nil
+    }
+
+    private func hasHeader(
+        _ layout: RecordLayout, index: Int, in records: UnsafeRawBufferPointer
+    ) throws(RecordError) -> Bool {
+        guard let wantedName = filter.headerName else { return true }
+        var isFound = false
+        var cursor = ByteCursor(records, from: layout.headers)
+        try layout.walkHeaders(&cursor, index: index) { name, value in
+            guard !isFound, records.part(name).equals(wantedName) else { return }
+            isFound = filter.headerValue.map { value.map(records.part)?.equals($0) == true } ?? true
+        }
+        return isFound
+    }
+
+    /// Copies the record, so that a hit does not keep its whole batch in memory.
+    private mutating func take(
+        _ layout: RecordLayout, index: Int, offset: Offset, timestamp: Int64,
+        from records: UnsafeRawBufferPointer
+    ) throws(RecordError) {
+        var isTruncated = false
+        var taken = Self.overheadBytes
+        func copy(_ range: Range<Int>, limit: Int) -> ByteBuffer {
+            var count = min(range.count, limit)
+            if count < range.count {
+                isTruncated = true
+                // Text is cut between two characters, so that it stays valid UTF-8.
+                let least = max(0, count - 3)
+                while count > least, records[range.lowerBound + count] & 0xC0 == 0x80 { count -= 1 }
+            }
+            taken += count
+            return ByteBuffer(bytes: records.part(range.lowerBound..<range.lowerBound + count))
+        }
+        let limit = maxHitBytes
+        var record = Record(
+            offset: offset, timestamp: timestamp, key: layout.key.map { copy($0, limit: limit) },
+            value: layout.value.map { copy($0, limit: limit) })
+        var room = limit
+        var cursor = ByteCursor(records, from: layout.headers)
+        try layout.walkHeaders(&cursor, index: index) { name, value in
+            guard name.count <= room, record.headers.count < Self.maxHeaders else { return }
+            room -= name.count
+            let value = value.map { copy($0, limit: room) }
+            room -= value?.readableBytes ?? 0
+            taken += name.count + Self.overheadBytes
+            record.headers.append(
+                RecordHeader(name: String(decoding: records[name], as: UTF8.self), value: value))
+        }
+        if record.headers.count < layout.headerCount { isTruncated = true }
+        hits.append(
+            RecordHit(record: record, isTruncated: isTruncated, valueBytes: layout.value?.count))
+        bytesOfHits += taken
+    }
+}
