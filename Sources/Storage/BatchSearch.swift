@@ -13,6 +13,8 @@ struct BatchSearch: LogSearch {
     let maxBytes: Int
     /// The bytes between two entries of the index.
     let interval: Int
+    /// Whether the disk is asked for what follows; whoever reads on at once leaves that to the system.
+    var prefetches = true
 
     /// So many bytes behind what was read are fetched from the disk ahead of time, since most readers go on
     /// there.
@@ -67,7 +69,7 @@ struct BatchSearch: LogSearch {
             switch outcome {
             case .batches(let batches, let end, let next):
                 // A reader at the end of the chunk is likely to come back for what follows.
-                if segment.waits, next < segment.size {
+                if prefetches, segment.waits, next < segment.size {
                     let ahead = position + count
                     let until = min(segment.size, ahead + Self.prefetchedBytes)
                     if ahead < until { try segment.file().prefetch(ahead..<until) }

@@ -53,6 +53,11 @@ struct SegmentReader {
         knownStart = start
     }
 
+    /// The same segment, for a search that begins at `place`.
+    func starting(at place: BatchPlace) -> SegmentReader {
+        SegmentReader(segment, waits: waits, start: place)
+    }
+
     var identity: Segment.Identity { segment.identity }
     var path: String { segment.path }
     var size: Int { segment.size }

@@ -1,0 +1,86 @@
+import Essentials
+import NIOCore
+import Records
+import Storage
+import Testing
+
+@Suite struct SiftTests {
+    /// 40 batches of 3 records in several segments; the timestamps of a batch begin at ten times its number.
+    private func makeLog(in directory: TemporaryDirectory) throws -> Log {
+        let (log, _) = try Log.open(
+            at: directory.path, config: smallSegments(), afterCleanShutdown: false)
+        for number in 0..<40 { try log.append(3, epoch: 1, timestamp: Int64(number * 10)) }
+        return log
+    }
+
+    private func settle(_ read: LogRead<SiftedBatches>, in log: Log) throws -> SiftedBatches? {
+        switch read {
+        case .found(let sifted): sifted
+        case .needsDisk(let cold): try settle(try log.resume(cold.perform()), in: log)
+        }
+    }
+
+    /// Sifts step by step: the base offsets of what is kept, and how many bytes were read.
+    private func sift(
+        _ log: Log, _ filter: RecordFilter, from start: Offset = 0, readable: Offset = 120,
+        maxReadBytes: Int = 1 << 20
+    ) throws -> (kept: [Offset], readBytes: Int) {
+        var (kept, readBytes, offset) = ([Offset](), 0, start)
+        while let sifted = try settle(
+            try log.sift(
+                from: offset, below: readable, readable: readable, filter: filter,
+                maxReadBytes: maxReadBytes, maxKeptBytes: 1 << 20), in: log)
+        {
+            try #require(sifted.end > offset)
+            kept += try RecordBatches.headers(of: sifted.batches).map(\.baseOffset)
+            (readBytes, offset) = (readBytes + sifted.readBytes, sifted.end)
+        }
+        return (kept, readBytes)
+    }
+
+    @Test(arguments: [1, 300, 1 << 20])
+    func onlyBatchesWithTheTextAreKept(maxReadBytes: Int) throws {
+        let directory = try TemporaryDirectory()
+        let log = try makeLog(in: directory)
+        var filter = RecordFilter()
+        filter.text = Array("record 11".utf8)
+        let (kept, readBytes) = try sift(log, filter, maxReadBytes: maxReadBytes)
+        #expect(kept == [9, 108, 111, 114, 117])
+        #expect(Int64(readBytes) == log.approximateBytes(from: 0, below: 120))
+        #expect(try sift(log, filter, from: 11, readable: 111).kept == [9, 108])
+    }
+
+    @Test func theIndexLeadsPastWhatIsTooOld() throws {
+        let directory = try TemporaryDirectory()
+        let log = try makeLog(in: directory)
+        var filter = RecordFilter()
+        filter.fromTime = 382
+        let (kept, readBytes) = try sift(log, filter)
+        #expect(kept == [114, 117])
+        #expect(readBytes < 700)
+    }
+
+    @Test func batchesThatBeginTooLateAreCountedAndStillKept() throws {
+        let directory = try TemporaryDirectory()
+        let log = try makeLog(in: directory)
+        var filter = RecordFilter()
+        filter.toTime = 11
+        let read = try log.sift(
+            from: 0, below: 12, readable: 12, filter: filter, maxReadBytes: 1 << 20,
+            maxKeptBytes: 1 << 20)
+        let sifted = try #require(try settle(read, in: log))
+        #expect(sifted.lateBytes * 2 == sifted.readBytes)
+        #expect(sifted.batches.readableBytes == sifted.readBytes)
+    }
+
+    @Test func aDamagedBatchIsAnErrorAndNoMiss() throws {
+        let directory = try TemporaryDirectory()
+        let log = try makeLog(in: directory)
+        let name = "00000000000000000000.log"
+        let file = try LocalFileSystem().open("\(directory.path)/\(name)", .readWrite)
+        try [UInt8(0)].withUnsafeBytes { try file.write($0, at: 80) }
+        var filter = RecordFilter()
+        filter.text = Array("absent".utf8)
+        #expect(throws: LogError.self) { try sift(log, filter) }
+    }
+}
