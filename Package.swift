@@ -54,6 +54,8 @@ let package = Package(
         .systemLibrary(name: "CSnappy", pkgConfig: "snappy", providers: [.apt(["libsnappy-dev"])]),
         .systemLibrary(name: "CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .target(name: "CCRC32C"),
+        // The console's files, which the C compiler takes in as they are.
+        .target(name: "Console", exclude: ["Files"]),
         .target(name: "Essentials", swiftSettings: settings),
         .target(
             name: "Records",
@@ -127,7 +129,7 @@ let package = Package(
             dependencies: [
                 "Essentials", "Records", "Storage", "RPC", "Port", "Protocol", "KafkaWire",
                 "Metadata", "Replication", "Coordination", "Groups", "Transactions", "Queues",
-                "Telemetry", "Access", "Identity",
+                "Telemetry", "Access", "Identity", "Console",
                 "Configuration", "Raft", "Quorum", "Controller", nioCore, nioPosix, protobuf,
                 nioHTTP1, logging, metrics, deque, hashTrees,
             ], swiftSettings: settings),

@@ -127,6 +127,23 @@ package struct Settings: Sendable {
         "sasl.oauthbearer.sub.claim.name", .words("a name"), default: nil, "sub",
         documentation: "The claim of a token that holds the user's name.")
 
+    // MARK: The console
+
+    package let servesConsole = Setting(
+        "console.enable", .flag, default: true,
+        documentation: "Whether a broker serves the console to browsers, at /console/ on its port.")
+    package let consoleHosts = Setting(
+        "console.hosts",
+        .text(
+            "host names, separated by commas",
+            read: { ValueForm.items(of: $0.lowercased()).filter { !$0.isEmpty } },
+            write: { (names: [String]) in names.joined(separator: ",") }),
+        default: [], "none",
+        documentation:
+            "More names of hosts whose pages may have a browser call this node. Without TLS only IP addresses, "
+            + "names without a dot and the names of its listeners may, as a foreign site can give its own name this "
+            + "node's address.")
+
     // MARK: The quorum and the sessions of brokers
 
     package let bootstrapServers = Setting(

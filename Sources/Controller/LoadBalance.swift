@@ -1,7 +1,7 @@
 internal import Configuration
 package import Essentials
 internal import HashTreeCollections
-internal import Metadata
+package import Metadata
 
 /// What the active controller knows of the load, and what it does about it; in memory only.
 package struct LoadBalance: Sendable {
@@ -56,13 +56,35 @@ package struct BalanceProblem: Sendable {
     let image: MetadataImage
     let load: ClusterLoad
 
+    package init(image: MetadataImage, load: ClusterLoad) {
+        self.image = image
+        self.load = load
+    }
+
     package func solve() -> Balancer.Plan {
-        let brokers = image.brokers.values.map { broker in
+        Balancer(brokers: brokers, partitions: partitions).plan()
+    }
+
+    /// The moves that give every replica of these brokers to others.
+    ///
+    /// - Throws: when there is no such broker, or too few would be left for some partition.
+    package func drain(_ drained: Set<NodeID>) throws(Failure) -> [ReassignmentPlanner.Move] {
+        for id in drained.sorted() where image.brokers[id] == nil {
+            throw Failure(.invalidRequest, "the cluster has no broker \(id)")
+        }
+        return try ReassignmentPlanner(brokers: brokers, partitions: partitions).drain(drained)
+    }
+
+    private var brokers: [ReassignmentPlanner.Broker] {
+        image.brokers.values.map { broker in
             ReassignmentPlanner.Broker(
                 id: broker.id, rack: broker.rack,
                 takesReplicas: broker.isActive && !image.isCordoned(broker.id),
                 disks: load.disks(of: broker.id))
         }
+    }
+
+    private var partitions: [ReassignmentPlanner.Partition] {
         var partitions: [ReassignmentPlanner.Partition] = []
         for topic in image.topics.values {
             for (number, state) in topic.partitions.enumerated() {
@@ -76,7 +98,7 @@ package struct BalanceProblem: Sendable {
                     ))
             }
         }
-        return Balancer(brokers: brokers, partitions: partitions).plan()
+        return partitions
     }
 }
 

@@ -139,15 +139,26 @@ package final class ServerCall: @unchecked Sendable {
     }
 
     /// Ends the call with a page for a browser or another program.
-    package func respond(page: ByteBuffer, contentType: String, httpStatus: Int = 200) {
+    ///
+    /// - Parameters:
+    ///   - tag: the page's ETag, with its quotes. A browser keeps such a page, and is told when it is still the same.
+    ///   - headers: more header fields, with names in lower case.
+    package func respond(
+        page: ByteBuffer, contentType: String, httpStatus: Int = 200, tag: String? = nil,
+        headers: [(name: String, value: String)] = []
+    ) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed else { return }
-        let hasBody = stream.headers[":method"] != "HEAD"
-        stream.sendHeaders(
-            HTTP2Headers([
-                ":status": String(httpStatus), "content-type": contentType,
-                "content-length": String(page.readableBytes), "cache-control": "no-store",
-            ]), endStream: !hasBody)
+        let isKnown = tag.map { header("if-none-match")?.contains($0) == true } ?? false
+        let hasBody = !isKnown && stream.headers[":method"] != "HEAD"
+        var fields = HTTP2Headers([
+            ":status": String(isKnown ? 304 : httpStatus), "content-type": contentType,
+            "content-length": String(page.readableBytes),
+            "cache-control": tag == nil ? "no-store" : "no-cache",
+        ])
+        if let tag { fields.add("etag", tag) }
+        for (name, value) in headers { fields.add(name, value) }
+        stream.sendHeaders(fields, endStream: !hasBody)
         if hasBody {
             stream.send([page])
             stream.finish()
@@ -185,7 +196,11 @@ package final class ServerCall: @unchecked Sendable {
             headers.add(":status", String(httpStatus))
             headers.add("content-type", "application/json")
             if httpStatus == 401 {
-                headers.add("www-authenticate", #"Basic realm="millrace", charset="UTF-8""#)
+                // A call with an origin is made by a page, over which the browser would put its own dialog for Basic.
+                let scheme =
+                    header("origin") == nil
+                    ? #"Basic realm="millrace", charset="UTF-8""# : #"Bearer realm="millrace""#
+                headers.add("www-authenticate", scheme)
             }
             if httpStatus == 405 {
                 headers.add("allow", route?.isPage == true ? "GET, HEAD" : "POST")

@@ -52,6 +52,14 @@ import Testing
             call.succeed(ProduceOutcome(baseOffset: 70, count: 1))
         }
 
+        func search(
+            _ request: SearchRequest, at leader: BrokerRegistration,
+            _ call: ServiceCall<SearchOutcome>
+        ) {
+            note("search", leader)
+            call.succeed(SearchOutcome(endOffset: 0))
+        }
+
         func fetch(
             _ request: FetchRecordsRequest, at leader: BrokerRegistration,
             _ call: ServiceCall<FetchOutcome>

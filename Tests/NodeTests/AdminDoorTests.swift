@@ -20,6 +20,7 @@ import Testing
                 let own = [
                     "DeleteRecords", "DescribeLogDirs", "AlterReplicaLogDirs", "UseStrayLog",
                     "DeleteStrayLogs", "DescribeNode", "ExplainAccess", "DescribeUsage",
+                    "DescribeHealth", "DescribeDenials", "DescribeCaller",
                 ]
                 if own.contains(String(words[1])) { continue }
                 paths.append("/millrace.v1.\(service)/\(words[1])")

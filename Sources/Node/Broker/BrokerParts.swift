@@ -156,6 +156,7 @@ final class BrokerParts: @unchecked Sendable {
                 }, standing: standing),
             node: NodeService(
                 clusterID: clusterID, local: local, metadata: metadata, replicas: replicas,
+                load: load,
                 quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() }),
             partitions: markers.partitions, producerIDs: producerIDs,
             logDirs: LogDirsService(local: local, replicas: replicas),
@@ -173,11 +174,17 @@ final class BrokerParts: @unchecked Sendable {
         let spread = MetadataSpread(
             local: configuration.nodeID, metadata: metadata, peers: peers, forwarder: forwarder)
         AccessDoor.register(security, spread: spread, in: &router)
+        HealthDoor(
+            node: services.node, peers: peers, forwarder: forwarder,
+            maxSilence: configuration.quorumFetchTimeout
+        ).register(in: &router)
+        if configuration.servesConsole { ConsolePages.register(in: &router) }
         if configuration.listeners.count > 1 {
             router.translateAddresses(by: metadata, forwarder: forwarder)
         }
         router.checkAccess(by: security.authorizer)
         router.applyQuotas(security.usage, knowsNodes: configuration.knowsNodes)
+        router.refuseForeignPages(by: PageOrigins(configuration))
         let routes = KafkaRoutes(
             services, controller: ControllerClient(forwarder: forwarder),
             createsTopicsAutomatically: configuration.createsTopicsAutomatically,

@@ -74,6 +74,8 @@ final class ActiveController: QuorumListener, @unchecked Sendable {
     var committed = MetadataImage()
     /// When the last batch of it was appended, in milliseconds since 1970.
     var committedTimestamp: Int64 = -1
+    /// For those who look at the log, whose records name topics by their ids.
+    private(set) var deletedNames = DeletedTopicNames()
     private(set) var leadership: Leadership?
     /// A committed record could not be applied: `committed` stays what it was before.
     private(set) var hasFailed = false
@@ -305,6 +307,9 @@ final class ActiveController: QuorumListener, @unchecked Sendable {
         do {
             for bytes in batch.records {
                 let record = try MetadataRecord(decoding: bytes)
+                if case .removeTopic(let id) = record, let topic = image.topics[id] {
+                    deletedNames.add(topic.name, of: id)
+                }
                 try image.apply(record, at: offset)
                 if case .config = record { hasConfigs = true }
                 if leadership != nil { records.append(record) }

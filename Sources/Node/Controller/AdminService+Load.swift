@@ -35,6 +35,24 @@ extension AdminService {
             }
         }
     }
+
+    /// Answers with the moves that would give every replica of these brokers to others.
+    func planDrain(of brokers: Set<NodeID>, _ call: ServiceCall<[ReassignmentPlanner.Move]>) {
+        controller.read { [controller] result in
+            do throws(Failure) {
+                let image = try result.get()
+                guard let load = controller.leadership?.state.balance.load else {
+                    throw controller.notController()
+                }
+                let problem = BalanceProblem(image: image, load: load)
+                Task.detached {
+                    call.complete(Result { () throws(Failure) in try problem.drain(brokers) })
+                }
+            } catch {
+                call.fail(error)
+            }
+        }
+    }
 }
 
 /// The load of a cluster as its active controller knows it.

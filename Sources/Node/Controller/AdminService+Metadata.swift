@@ -31,12 +31,15 @@ extension AdminService {
     ) {
         let count =
             maxRecords > 0 ? min(maxRecords, Self.maxDumpedRecords) : Self.defaultDumpedRecords
-        read(call) { [quorum] _ throws(Failure) in
-            do throws(QuorumError) {
-                return try quorum.readLog(from: offset, maxRecords: count)
-            } catch {
-                throw Failure(error.code, "\(error)")
-            }
+        read(call) { [self] _ throws(Failure) in try readPage(from: offset, maxRecords: count) }
+    }
+
+    /// Reads committed records; on the control loop.
+    func readPage(from offset: Offset?, maxRecords: Int) throws(Failure) -> QuorumLogPage {
+        do throws(QuorumError) {
+            return try quorum.readLog(from: offset, maxRecords: maxRecords)
+        } catch {
+            throw Failure(error.code, "\(error)")
         }
     }
 }

@@ -14,6 +14,8 @@ final class AdminService: @unchecked Sendable {
     let local: NodeID
     let controller: ActiveController
     let quorum: any QuorumControl
+    /// The last answer of `describeChanges`, for which consoles ask again and again; committed records never change.
+    var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
 
     init(
         clusterID: String, local: NodeID, controller: ActiveController, quorum: any QuorumControl

@@ -32,6 +32,7 @@ final class ControllerParts: @unchecked Sendable {
     private let admin: AdminService
     private let monitor: ControllerMonitor
     private let authorizer: Authorizer
+    private let origins: PageOrigins
     private var timers: [RepeatedTask] = []
 
     init(
@@ -41,6 +42,7 @@ final class ControllerParts: @unchecked Sendable {
     ) {
         self.eventLoop = eventLoop
         authorizer = security.authorizer
+        origins = PageOrigins(configuration)
         let local = configuration.nodeID
         // The quorum and its listener need each other, so the listener finds the quorum through this link.
         final class Link { weak var quorum: QuorumNode? }
@@ -106,6 +108,7 @@ final class ControllerParts: @unchecked Sendable {
         AdminDoor(admin, forwarder: forwarder).register(in: &router)
         MonitoringPages.register(monitor, in: &router)
         router.checkAccess(by: authorizer)
+        router.refuseForeignPages(by: origins)
         try quorum.start()
         timers = [
             eventLoop.scheduleRepeatedTask(

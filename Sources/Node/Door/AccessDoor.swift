@@ -36,6 +36,49 @@ enum AccessDoor {
             }
             return answer
         }
+        router.unary(path + "DescribeDenials") { (_: WireDescribeDenialsRequest, _) in
+            var answer = WireDescribeDenialsResponse()
+            answer.denials = security.authorizer.audit.recentRefusals.map { refusal in
+                var denial = WireDescribeDenialsResponse.Denial()
+                denial.timestamp = refusal.timestamp
+                denial.user = refusal.caller.principal.name
+                denial.host = refusal.caller.host
+                denial.event = refusal.event
+                denial.reason = refusal.reason
+                return denial
+            }
+            return answer
+        }
+        // Strangers may call this, so it takes no more than an empty request needs.
+        router.serve(path + "DescribeCaller", maxRequestBytes: 4_096) { call throws(Failure) in
+            _ = try call.decode(WireDescribeCallerRequest.self)
+            call.respond(describe(call.caller, by: security))
+        }
+    }
+
+    private static func describe(
+        _ caller: Caller, by security: NodeSecurity
+    ) -> WireDescribeCallerResponse {
+        let (authenticator, authorizer) = (security.authenticator, security.authorizer)
+        var answer = WireDescribeCallerResponse()
+        answer.user = caller.principal.name
+        answer.proof =
+            switch caller.proof {
+            case .unproved: ""
+            case .certificate: "certificate"
+            case .password: "password"
+            case .token: "token"
+            case .node: "node"
+            }
+        answer.authorization = authorizer.mode.rawValue
+        answer.mustSignIn = authenticator.mustSignIn(caller)
+        if authenticator.securityProtocol(of: caller).usesTLS {
+            answer.signIn = authenticator.tokens == nil ? ["password"] : ["password", "token"]
+        }
+        answer.clusterOperations = AccessResource.Kind.cluster.operations
+            .filter { !answer.mustSignIn && authorizer.allows($0, .cluster, to: caller) }
+            .map(\.name)
+        return answer
     }
 
     private static func explain(

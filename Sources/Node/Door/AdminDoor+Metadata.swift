@@ -26,6 +26,27 @@ extension AdminDoor {
             }
             return answer
         },
+        AdminMethod("Admin/DescribeChanges") {
+            (request: WireDescribeChangesRequest, admin, call: ServiceCall<ChangesPage>) in
+            admin.describeChanges(
+                before: request.hasBeforeOffset ? Offset(request.beforeOffset) : .max,
+                maxChanges: Int(request.maxChanges), call)
+        } answer: { page in
+            var answer = WireDescribeChangesResponse()
+            answer.changes = page.changes.map { change in
+                var wire = WireClusterChange()
+                wire.offset = change.offset.rawValue
+                wire.timestamp = change.timestamp
+                wire.kind = change.kind.rawValue
+                wire.sentence = change.sentence
+                wire.topic = change.topic ?? ""
+                if let node = change.node { wire.node = node.rawValue }
+                wire.isTrouble = change.isTrouble
+                return wire
+            }
+            if let next = page.nextBefore { answer.nextBeforeOffset = next.rawValue }
+            return answer
+        },
         AdminMethod("Quorum/DumpMetadata") {
             (request: WireDumpMetadataRequest, admin, call: ServiceCall<QuorumLogPage>) in
             admin.dumpMetadata(

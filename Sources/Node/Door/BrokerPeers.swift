@@ -18,6 +18,8 @@ final class BrokerPeers: Sendable {
         case calls
         /// Fetches wait for records, and their answers are large: no other call is to queue behind them.
         case fetches
+        /// A leader unpacks for one connection at a time, and records that are passed on are not to wait for a search.
+        case searches
         case memberStreams
     }
 
@@ -47,17 +49,22 @@ final class BrokerPeers: Sendable {
 
     /// The connection to a broker at the address that it registered.
     func client(for broker: BrokerRegistration, _ use: Use = .calls) -> RPCClient {
-        let key = Key(broker: broker.id, use: use)
+        client(for: broker.id, host: broker.host, port: broker.port, use)
+    }
+
+    /// The connection to any node, also a controller.
+    func client(for node: NodeID, host: String, port: Int, _ use: Use = .calls) -> RPCClient {
+        let key = Key(broker: node, use: use)
         let (client, old): (RPCClient, RPCClient?) = peers.withLock { peers in
             let known = peers[key]
-            if let known, known.host == broker.host, known.port == broker.port {
+            if let known, known.host == host, known.port == port {
                 return (known.client, nil)
             }
             let client = RPCClient(
-                host: broker.host, port: broker.port, eventLoop: eventLoop, limits: use.limits,
+                host: host, port: port, eventLoop: eventLoop, limits: use.limits,
                 credentials: credentials,
                 logger: logger)
-            peers[key] = Peer(host: broker.host, port: broker.port, client: client)
+            peers[key] = Peer(host: host, port: port, client: client)
             return (client, known?.client)
         }
         old?.close()
@@ -105,7 +112,7 @@ extension BrokerPeers.Use {
     fileprivate var limits: RPCLimits {
         var limits = RPCLimits()
         switch self {
-        case .calls: break
+        case .calls, .searches: break
         case .fetches:
             // Readers wait here for long, and are to hear soon that their leader or replica stands still.
             limits.keepAliveInterval = .seconds(1)
@@ -149,6 +156,15 @@ extension BrokerPeers: LeaderPeers {
             WireListOffsetsRequest(request), to: leader, ListOffsetsDoor.path,
             timeout: .seconds(10), for: call
         ) { (response: WireListOffsetsResponse) in OffsetOutcome(response) }
+    }
+
+    func search(
+        _ request: SearchRequest, at leader: BrokerRegistration, _ call: ServiceCall<SearchOutcome>
+    ) {
+        send(
+            WireSearchRequest(request), to: leader, SearchDoor.path, timeout: .seconds(30),
+            over: .searches, for: call
+        ) { (response: WireSearchResponse) in SearchOutcome(response) }
     }
 
     func deleteRecords(

@@ -170,13 +170,5 @@ extension FetchOutcome {
     }
 
     /// The records that are not shown.
-    var abortedRecords: AbortedRecords {
-        var records = AbortedRecords()
-        for transaction in aborted {
-            records.add(
-                producerID: transaction.producerID, from: transaction.firstOffset,
-                to: transaction.lastOffset)
-        }
-        return records
-    }
+    var abortedRecords: AbortedRecords { AbortedRecords(aborted) }
 }

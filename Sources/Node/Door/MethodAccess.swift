@@ -32,7 +32,9 @@ enum MethodAccess: Sendable {
     /// The service asks the `Authorizer`, for each topic or group; this is the quota that the call counts against.
     case checkedByService(QuotaKind)
 
-    static func of(_ path: String) -> MethodAccess { all[path] ?? .nodes }
+    static func of(_ path: String) -> MethodAccess {
+        all[path] ?? (ConsolePages.contains(path) ? .anybody : .nodes)
+    }
 
     private static let all: [String: MethodAccess] = {
         var all: [String: MethodAccess] = [
@@ -54,6 +56,7 @@ enum MethodAccess: Sendable {
         "Produce": .checkedByService(.produce),
         "Fetch": .checkedByService(.fetch),
         "FetchStream": .checkedByService(.fetch),
+        "Search": .checkedByService(.fetch),
         "ListOffsets": .checkedByService(.requests),
         "InitProducerId": .checked { asking throws(Failure) in
             try asking.authorizer.requireProducerID(of: asking.caller)
@@ -112,7 +115,9 @@ enum MethodAccess: Sendable {
         "DeleteRecords": .checkedByService(.requests),
         "DescribeCluster": cluster(.describe), "DescribeLoad": cluster(.describe),
         "DescribeNode": cluster(.describe), "DescribeLogDirs": cluster(.describe),
-        "DescribeFeatures": cluster(.describe),
+        "DescribeFeatures": cluster(.describe), "DescribeHealth": cluster(.describe),
+        "PlanDrain": cluster(.describe),
+        "DescribeChanges": cluster(.describe, .describeConfigs),
         "AlterPartitionReassignments": cluster(.alter), "ElectLeaders": cluster(.alter),
         "AlterReplicaLogDirs": cluster(.alter), "RestoreTopic": cluster(.alter),
         "UseStrayLog": cluster(.alter), "DeleteStrayLogs": cluster(.alter),
@@ -137,7 +142,8 @@ enum MethodAccess: Sendable {
             }
         },
         "DescribeAccess": cluster(.describe), "ExplainAccess": cluster(.describe),
-        "DescribeUsage": cluster(.describe),
+        "DescribeUsage": cluster(.describe), "DescribeDenials": cluster(.describe),
+        "DescribeCaller": .anybody,
     ]
 
     private static func cluster(_ operations: AccessOperation...) -> MethodAccess {

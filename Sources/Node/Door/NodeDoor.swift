@@ -1,3 +1,4 @@
+internal import Controller
 internal import Essentials
 internal import Metadata
 internal import Protocol
@@ -26,5 +27,13 @@ extension WireDescribeNodeResponse {
         brokers = description.image.brokerDescriptions
         metadataOffset = description.image.nextOffset.rawValue
         problems = description.problems
+        disks = description.disks.map { disk in
+            var wire = WireDiskDescription()
+            wire.path = disk.path
+            wire.error = disk.error ?? ""
+            if let room = disk.room { (wire.totalBytes, wire.freeBytes) = (room.total, room.free) }
+            if let time = disk.timeUntilFull { wire.fullInSeconds = time.components.seconds }
+            return wire
+        }
     }
 }

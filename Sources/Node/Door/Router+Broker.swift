@@ -9,6 +9,7 @@ extension Router {
         ProduceDoor(partitions: services.partitions).register(in: &self)
         FetchDoor(partitions: services.partitions).register(in: &self)
         ListOffsetsDoor.register(services.partitions, in: &self)
+        SearchDoor.register(services.partitions, in: &self)
         DeleteRecordsDoor.register(services.partitions, in: &self)
         ProducerIDsDoor.register(services.producerIDs, in: &self)
         LogDirsDoor.register(services.logDirs, in: &self)

@@ -29,6 +29,21 @@ extension Router {
         }
     }
 
+    /// Has the calls refused that a foreign web page makes a browser send.
+    mutating func refuseForeignPages(by origins: PageOrigins) {
+        intercept { _, _, handler in
+            { call in
+                // Browsers speak HTTP/2 over TLS only, and send gRPC's content type for no other site.
+                guard !call.isGRPC, let origin = call.header("origin"),
+                    let refusal = origins.refusal(
+                        origin: origin, site: call.header("sec-fetch-site"),
+                        authority: call.header(":authority") ?? call.header("host"))
+                else { return handler(call) }
+                call.fail(refusal)
+            }
+        }
+    }
+
     /// Has clients' calls counted, and held back for their quotas.
     ///
     /// - Parameter knowsNodes: if not, a call that says that a broker has passed it on is believed.

@@ -8,20 +8,27 @@ struct ClusterHealth: Sendable, Equatable {
     var underReplicated = 0
     var underMinISR = 0
     var offline = 0
+    /// Those that any of these is true of, by name.
+    var troubled: [HealthSummary.Trouble] = []
 
     /// Looks at every partition, which takes milliseconds where there are many: not for an event loop.
     init(_ image: MetadataImage) {
         for topic in image.topics.values {
-            for state in topic.partitions {
+            for (number, state) in topic.partitions.enumerated() {
                 partitions += 1
                 let wanted = state.finalReplicas.count
+                guard state.isr.count < wanted || state.leader == nil else { continue }
+                let minimum = image.minInSyncReplicas(topic: topic.name, replicas: wanted)
                 if state.isr.count < wanted { underReplicated += 1 }
                 if state.leader == nil { offline += 1 }
-                if state.isr.count < image.minInSyncReplicas(topic: topic.name, replicas: wanted) {
-                    underMinISR += 1
-                }
+                if state.isr.count < minimum { underMinISR += 1 }
+                troubled.append(
+                    HealthSummary.Trouble(
+                        topic: topic.name, partition: Int32(clamping: number),
+                        isOffline: state.leader == nil, isUnderMinISR: state.isr.count < minimum))
             }
         }
+        troubled.sort { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
     }
 }
 

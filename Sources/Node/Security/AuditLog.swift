@@ -7,6 +7,15 @@ internal import Synchronization
 /// Clients try again and again, and hostile ones try anything: in each interval a refusal is logged once, and only
 /// so many different ones of each host.
 final class AuditLog: Sendable {
+    /// A refusal that was logged.
+    struct Refusal: Sendable {
+        /// In milliseconds since 1970.
+        var timestamp: Int64
+        var caller: Caller
+        var event: String
+        var reason: String
+    }
+
     private struct Interval {
         var end = MonotonicTime.zero
         /// The reasons that were logged, by host.
@@ -17,10 +26,14 @@ final class AuditLog: Sendable {
     private static let interval = Duration.seconds(10)
     private static let maxHosts = 200
     private static let maxLinesOfHost = 100
+    private static let maxKept = 100
+    /// A reason may repeat names of any length that the caller has made up.
+    private static let maxKeptBytes = 2_000
 
     private let logger: Logger
     // A lock, because callers are refused on all event loops.
     private let current = Mutex(Interval())
+    private let kept = Mutex<[Refusal]>([])
 
     init(logger: Logger) { self.logger = logger }
 
@@ -39,8 +52,16 @@ final class AuditLog: Sendable {
         if leftOut > 0 {
             logger.warning("too many refusals to log them all", metadata: ["leftOut": "\(leftOut)"])
         }
-        if isNew { logger.warning("\(event)", metadata: Self.fields(caller, "reason", reason)) }
+        guard isNew else { return }
+        logger.warning("\(event)", metadata: Self.fields(caller, "reason", reason))
+        let refusal = Refusal(
+            timestamp: SystemClock.unixMilliseconds, caller: caller, event: event,
+            reason: String(decoding: reason.utf8.prefix(Self.maxKeptBytes), as: UTF8.self))
+        kept.withLock { $0 = [refusal] + $0.prefix(Self.maxKept - 1) }
     }
+
+    /// The last refusals that were logged, the newest first.
+    var recentRefusals: [Refusal] { kept.withLock { $0 } }
 
     func asked(_ caller: Caller, for change: String) {
         logger.notice(

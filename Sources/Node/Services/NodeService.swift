@@ -1,5 +1,7 @@
+internal import Controller
 internal import Essentials
 internal import Metadata
+internal import NIOCore
 internal import Quorum
 internal import Storage
 
@@ -9,13 +11,28 @@ struct NodeService: Sendable {
     let local: NodeID
     let metadata: BrokerMetadata
     let replicas: ReplicaManager
+    let load: LoadReporter
     /// The quorum as this broker sees it.
     let quorum: @Sendable () async throws -> QuorumView
 
     func describe() async throws -> NodeDescription {
         NodeDescription(
             clusterID: clusterID, id: local, quorum: try await quorum(), image: metadata.current,
-            problems: problems)
+            problems: problems, disks: try await disks())
+    }
+
+    private func disks() async throws -> [DiskDescription] {
+        let (rooms, forecasts) = try await replicas.controlLoop.submit { [load] in
+            (load.rooms, load.forecasts)
+        }.get()
+        return replicas.disks.disks.map { disk in
+            let path = disk.directory.path
+            return DiskDescription(
+                path: path,
+                error: disk.directory.health.failure.map { "\($0)" }
+                    ?? (disk.isFull ? "it is full" : nil),
+                room: rooms[path], timeUntilFull: forecasts[path]?.timeUntilFull)
+        } + replicas.disks.unusable.map { DiskDescription(path: $0.path, error: "\($0.reason)") }
     }
 
     /// What its operator should know and mend, each in a sentence that names the place; at the end, as notes, what
@@ -51,4 +68,14 @@ struct NodeDescription: Sendable {
     /// The metadata that it acts on.
     var image: MetadataImage
     var problems: [String]
+    var disks: [DiskDescription] = []
+}
+
+/// A log directory, and the room of its file system.
+struct DiskDescription: Sendable {
+    var path: String
+    /// Why it can't be used.
+    var error: String?
+    var room: DiskRoom?
+    var timeUntilFull: Duration?
 }

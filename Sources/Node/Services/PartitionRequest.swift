@@ -62,6 +62,8 @@ protocol LeaderPeers: TransactionPeers {
     func findOffset(
         _ request: OffsetRequest, at leader: BrokerRegistration,
         _ call: ServiceCall<OffsetOutcome>)
+    func search(
+        _ request: SearchRequest, at leader: BrokerRegistration, _ call: ServiceCall<SearchOutcome>)
     func deleteRecords(
         _ request: DeleteRecordsRequest, at leader: BrokerRegistration,
         _ call: ServiceCall<Offset>)

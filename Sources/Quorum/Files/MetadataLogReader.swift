@@ -14,6 +14,8 @@ package struct MetadataLogEntry: Hashable, Sendable {
     }
 
     package var offset: Offset
+    /// Where its batch begins; the records of a batch were decided and committed together.
+    package var batchOffset: Offset
     package var epoch: LeaderEpoch
     /// In milliseconds since 1970.
     package var timestamp: Int64
@@ -128,8 +130,8 @@ extension MetadataLogEntry {
             while let record = try reader.next() {
                 entries.append(
                     MetadataLogEntry(
-                        offset: record.offset, epoch: header.leaderEpoch,
-                        timestamp: record.timestamp,
+                        offset: record.offset, batchOffset: header.baseOffset,
+                        epoch: header.leaderEpoch, timestamp: record.timestamp,
                         content: try content(of: record, isControl: header.isControl)))
             }
         } catch {

@@ -53,11 +53,23 @@ def nothing_is_served_that_is_not_allowed(binary):
                 continue
             served.add(path)
             lists = path.endswith(("Broker/Metadata", "ListGroups", "/List")) and (proof or listener != "SASL_SSL")
-            if lists or path in ("/healthz", "/readyz"):
+            if path.endswith("/DescribeCaller"):
+                caller = json.loads(text)
+                assert caller["user"] == ("mallory" if proof else "ANONYMOUS") and "clusterOperations" not in caller, text
+                assert caller.get("mustSignIn", False) == (listener == "SASL_SSL" and not proof), text
+                assert caller.get("signIn", []) == ([] if listener == "PLAINTEXT" else ["password", "token"]), text
+            elif lists or path in ("/healthz", "/readyz"):
                 assert status in (200, 503) and name not in text, (path, text)
             else:
                 assert status in (401, 403), (listener, proof, node, path, status, text)
         assert served == {path for path, _ in calls}
+        # The console's files hold no data, so that everybody gets them.
+        assert cluster.call("/console/", None, None, "SASL_SSL")[0] == 200
+        # A page signs in by itself, and a challenge for Basic would bring up the browser's own dialog.
+        for headers, scheme in ({}, "Basic"), ({"origin": "https://localhost"}, "Bearer"):
+            assert cluster.open("Broker/Metadata", {}, headers=headers).headers["www-authenticate"].startswith(scheme)
+        denials = json.loads(cluster.call("/millrace.v1.Access/DescribeDenials", {}, None, "SSL", 1, "admin")[1])
+        assert any(denial["user"] == "mallory" and "may not" in denial["reason"] for denial in denials["denials"])
         # Not even a super user is a node.
         for path, body in calls:
             for node in (1, CONTROLLER) if ".internal." in path else ():

@@ -1,0 +1,101 @@
+internal import Essentials
+internal import Metadata
+
+extension ChangeDraft {
+    /// So many events, topics or nodes are named in one sentence.
+    private static let maxNamed = 3
+
+    /// - Parameter name: that of a topic.
+    func change(naming name: (TopicID) -> String) -> ClusterChange? {
+        guard let kind else { return nil }
+        var clauses = events.prefix(Self.maxNamed).map(\.words)
+        if events.count > Self.maxNamed {
+            clauses.append("and \(events.count - Self.maxNamed) more")
+        }
+        if !created.isEmpty {
+            clauses.append(
+                "\(Self.topics(created, name)) created with \(counted(newPartitions, "partition"))")
+        }
+        if !deleted.isEmpty { clauses.append("\(Self.topics(deleted, name)) deleted") }
+        var topics = Set(created + deleted)
+        for (effect, affected) in partitions.sorted(by: { $0.key < $1.key }) {
+            clauses.append(words(for: effect, affected, name))
+            topics.formUnion(affected.ids.map(\.topic))
+        }
+        let text = clauses.joined(separator: "; ")
+        let lacking = (partitions[.offline] ?? partitions[.outOfSync])?.brokers ?? []
+        return ClusterChange(
+            offset: offset, timestamp: timestamp, kind: kind,
+            sentence: text.prefix(1).uppercased() + text.dropFirst(),
+            topic: events.first?.topic ?? (topics.count == 1 ? topics.first.map(name) : nil),
+            node: events.first?.node ?? (lacking.count == 1 ? lacking.first : nil),
+            isTrouble: isTrouble)
+    }
+
+    private func words(
+        for effect: Effect, _ affected: Partitions, _ name: (TopicID) -> String
+    ) -> String {
+        let subject = Self.subject(affected.ids, name)
+        let isOne = affected.ids.count == 1
+        let (isOrAre, hasOrHave) = isOne ? ("is", "has") : ("are", "have")
+        let brokers = Self.names("broker", affected.brokers)
+        switch effect {
+        case .added: return "\(subject) \(isOne ? "was" : "were") added"
+        case .offline:
+            return
+                "\(subject) \(isOrAre) offline on \(brokers), for a failed disk or damaged records"
+        case .moving: return "\(subject) began to move to other brokers"
+        case .moved: return "\(subject) \(hasOrHave) stopped moving"
+        case .unclean:
+            return "\(subject) \(isOrAre) led by \(brokers), where committed records may be missing"
+        case .leaderless: return "\(subject) \(hasOrHave) no leader"
+        case .elected:
+            // An event in the same sentence is the reason already.
+            let reason =
+                events.isEmpty && affected.reasons.count == 1 ? affected.reasons.first : nil
+            return (isOne ? "\(subject) is led by \(brokers) now" : "\(subject) got new leaders")
+                + (reason.flatMap(Self.words).map { ", \($0)" } ?? "")
+        case .outOfSync: return "\(subject) \(isOrAre) not in sync on \(brokers)"
+        case .inSync: return "\(subject) \(hasOrHave) all replicas in sync again"
+        }
+    }
+
+    private static func words(for reason: ElectionReason) -> String? {
+        switch reason {
+        case .brokerFenced: "as a broker was fenced"
+        case .brokerStopped: "as a broker is shutting down"
+        case .brokerRestarted: "as a broker has started anew"
+        case .brokerReturned: "as a broker is back"
+        case .replicaOnline: "as a replica can be used again"
+        case .preferred: "as the preferred replica is in sync"
+        case .requested: "as an operator asked for it"
+        case .restored: "after the metadata were restored"
+        // Another part of the sentence tells of these.
+        case .replicaOffline, .reassigned, .unclean: nil
+        }
+    }
+
+    /// Such as "partition orders-3", "4 partitions of orders" and "12 partitions".
+    private static func subject(_ ids: Set<TopicPartition>, _ name: (TopicID) -> String) -> String {
+        guard let first = ids.first, ids.allSatisfy({ $0.topic == first.topic }) else {
+            return counted(ids.count, "partition")
+        }
+        return ids.count == 1
+            ? "partition \(name(first.topic))-\(first.partition)"
+            : "\(ids.count) partitions of \(name(first.topic))"
+    }
+
+    /// Such as "topic orders was" and "5 topics (a, b, c ...) were".
+    private static func topics(_ ids: [TopicID], _ name: (TopicID) -> String) -> String {
+        let names = ids.prefix(maxNamed).map(name).sorted().joined(separator: ", ")
+        return ids.count == 1
+            ? "topic \(names) was"
+            : "\(ids.count) topics (\(names)\(ids.count > maxNamed ? " ..." : "")) were"
+    }
+
+    /// Such as "broker 1" and "brokers 1, 2".
+    static func names(_ role: String, _ ids: Set<NodeID>) -> String {
+        let shown = ids.sorted().prefix(9).map { "\($0)" }.joined(separator: ", ")
+        return "\(role)\(ids.count == 1 ? "" : "s") \(shown)\(ids.count > 9 ? " ..." : "")"
+    }
+}

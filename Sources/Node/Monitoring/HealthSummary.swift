@@ -1,0 +1,119 @@
+/// The most important thing to say of a cluster.
+package struct HealthSummary: Sendable, Equatable {
+    /// What is known of a cluster that has an active controller.
+    package struct Facts: Sendable {
+        package var controllers = 0
+        /// The voters that the quorum's leader does not hear from, by their ids.
+        package var silentVoters: [Int32] = []
+        package var brokers = 0
+        /// The brokers that are fenced, by their ids, and whether any of them has replicas.
+        package var fencedBrokers: [Int32] = []
+        package var fencedHaveReplicas = false
+        package var partitions = 0
+        /// The partitions with fewer in-sync replicas than they should have.
+        package var troubled: [Trouble] = []
+        /// What nodes say is wrong with them, and notes on what nobody can mend.
+        package var problems: [String] = []
+
+        package init() {}
+    }
+
+    /// A partition that lacks an in-sync replica.
+    package struct Trouble: Sendable, Equatable {
+        let topic: String
+        let partition: Int32
+        let isOffline: Bool
+        let isUnderMinISR: Bool
+
+        package init(topic: String, partition: Int32, isOffline: Bool, isUnderMinISR: Bool) {
+            self.topic = topic
+            self.partition = partition
+            self.isOffline = isOffline
+            self.isUnderMinISR = isUnderMinISR
+        }
+    }
+
+    package let sentence: String
+    /// Whether nobody has to do anything.
+    package let isGood: Bool
+
+    package init(sentence: String, isGood: Bool) {
+        self.sentence = sentence
+        self.isGood = isGood
+    }
+
+    package init(_ facts: Facts) {
+        let notes = facts.problems.filter { $0.contains(": note: ") }
+        let problems = facts.problems.filter { !$0.contains(": note: ") }
+        let note = notes.first.map { ". \($0)" } ?? ""
+        let (down, silentVoters, troubled) = (
+            facts.fencedBrokers, facts.silentVoters, facts.troubled
+        )
+        let start = down.isEmpty ? nil : "start \(Self.names("broker", down))"
+        let offline = troubled.filter(\.isOffline)
+        let refusing = troubled.filter(\.isUnderMinISR)
+        if !offline.isEmpty {
+            self.init(
+                sentence: "\(Self.count(offline)) without a leader, and can't be read or written: "
+                    + (start ?? "see `millrace topic describe \(offline[0].topic)` for what to do"),
+                isGood: false)
+        } else if !refusing.isEmpty {
+            self.init(
+                sentence:
+                    "\(Self.count(refusing)) refusing acks=all writes, as too few replicas are in sync: "
+                    + (start
+                        ?? "wait until they have caught up; if that doesn't happen, see the brokers' logs"),
+                isGood: false)
+        } else if !silentVoters.isEmpty {
+            self.init(
+                sentence:
+                    "\(Self.names("controller", silentVoters)) can't be reached, and the cluster may not "
+                    + "survive the loss of another one: start \(silentVoters.count == 1 ? "it" : "them")",
+                isGood: false)
+        } else if let first = down.first {
+            self.init(
+                sentence:
+                    "\(Self.names("broker", down)) \(down.count == 1 ? "is" : "are") down, everything is "
+                    + "served by others: start \(down.count == 1 ? "it" : "them"), or, if that can't be done, "
+                    + (facts.fencedHaveReplicas
+                        ? "`millrace partition reassign --drain \(first)`"
+                        : "`millrace cluster unregister \(first)`"),
+                isGood: false)
+        } else if let problem = problems.first {
+            self.init(
+                sentence: problem
+                    + (problems.count > 1
+                        ? " (and \(problems.count - 1) more: millrace cluster)" : ""),
+                isGood: false)
+        } else if !troubled.isEmpty {
+            self.init(
+                sentence:
+                    "\(Self.count(troubled)) catching up, and nothing has to be done: see `millrace topic"
+                    + " list --under-replicated`\(note)", isGood: true)
+        } else {
+            self.init(
+                sentence:
+                    "All is well: \(counted(facts.controllers, "controller")), "
+                    + "\(counted(facts.brokers, "broker")), and all \(facts.partitions) partitions in sync"
+                    + note,
+                isGood: true)
+        }
+    }
+
+    private static func count(_ partitions: [Trouble]) -> String {
+        let first = partitions.prefix(3).map { "\($0.topic)-\($0.partition)" }.joined(
+            separator: ", ")
+        let more = partitions.count > 3 ? " ..." : ""
+        return partitions.count == 1
+            ? "1 partition (\(first)) is" : "\(partitions.count) partitions (\(first)\(more)) are"
+    }
+
+    private static func names(_ role: String, _ ids: [Int32]) -> String {
+        "\(role)\(ids.count == 1 ? "" : "s") \(ids.map { "\($0)" }.joined(separator: ", "))"
+    }
+}
+
+/// Such as "1 partition" and "2 partitions".
+func counted(_ count: Int, _ noun: String) -> String {
+    "\(count) \(noun)\(count == 1 ? "" : "s")"
+}
