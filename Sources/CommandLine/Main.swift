@@ -21,7 +21,7 @@ struct RootCommand: AsyncParsableCommand {
                 name: "Use",
                 subcommands: [
                     TopicCommand.self, PartitionCommand.self, ProduceCommand.self,
-                    ConsumeCommand.self,
+                    ConsumeCommand.self, SearchCommand.self,
                     GroupCommand.self, TransactionCommand.self, QuorumCommand.self,
                     MetadataCommand.self,
                     ClusterCommand.self, LogCommand.self, BenchCommand.self,

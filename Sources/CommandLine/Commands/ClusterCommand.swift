@@ -8,7 +8,7 @@ struct ClusterCommand: AsyncParsableCommand {
         subcommands: [
             ClusterNodesCommand.self, ClusterFeaturesCommand.self, ClusterUpgradeCommand.self,
             ClusterUnregisterCommand.self, ClusterCordonCommand.self, ClusterUncordonCommand.self,
-            ClusterHealthCommand.self, ClusterTopCommand.self,
+            ClusterHealthCommand.self, ClusterChangesCommand.self, ClusterTopCommand.self,
         ], defaultSubcommand: ClusterNodesCommand.self)
 }
 

@@ -225,6 +225,10 @@ struct DevSupervisor {
               \(program) quorum status\(option)
             Ctrl-C stops the cluster and keeps the data.
             """)
+        if (try? plan.firstConfiguration().servesConsole) != false {
+            let scheme = plan.securityProtocol.usesTLS ? "https" : "http"
+            say("The console, for a browser: \(scheme)://\(plan.bootstrap)/console/")
+        }
         if plan.securityProtocol != .plaintext {
             say("These commands need --profile, or --ca and a way to sign in; see their --help.")
         } else if (try? plan.firstConfiguration().authorization) != .enforce {
