@@ -33,7 +33,7 @@ final class ReplicaSearch: @unchecked Sendable {
     private static let maxTime = TimeAmount.milliseconds(250)
     private static let readBytesOfStep = 8 << 20
     private static let keptBytesOfStep = 1 << 20
-    /// Timestamps need not be in order. After so many late bytes in a row no earlier record is expected any more.
+    /// Timestamps need not be in order, but after so many late bytes in a row no earlier record is expected any more.
     private static let maxLateBytes = 8 << 20
 
     /// - Parameters:
