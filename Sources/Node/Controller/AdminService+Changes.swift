@@ -31,20 +31,13 @@ extension AdminService {
                 if let last = lastChanges, last.offsets == offsets, last.limit == limit {
                     return call.succeed(last.page)
                 }
-                let task = Task.detached {
-                    do throws(Failure) {
-                        let page = try await self.fill(timeline, from: offsets, limit: limit)
-                        // A page that was cut short for nobody must not be kept for others.
-                        guard !Task.isCancelled else { return }
-                        self.controller.eventLoop.execute {
-                            self.lastChanges = (offsets, limit, page)
-                        }
-                        call.succeed(page)
-                    } catch {
-                        call.fail(error)
-                    }
+                inTurn(call) { () async throws(Failure) in
+                    let page = try await self.fill(timeline, from: offsets, limit: limit)
+                    // A page that was cut short for nobody must not be kept for others.
+                    guard !Task.isCancelled else { return page }
+                    self.controller.eventLoop.execute { self.lastChanges = (offsets, limit, page) }
+                    return page
                 }
-                call.whenCancelled { task.cancel() }
             } catch {
                 call.fail(error)
             }

@@ -38,16 +38,14 @@ extension AdminService {
 
     /// Answers with the moves that would give every replica of these brokers to others.
     func planDrain(of brokers: Set<NodeID>, _ call: ServiceCall<[ReassignmentPlanner.Move]>) {
-        controller.read { [controller] result in
+        controller.read { [self] result in
             do throws(Failure) {
                 let image = try result.get()
                 guard let load = controller.leadership?.state.balance.load else {
                     throw controller.notController()
                 }
                 let problem = BalanceProblem(image: image, load: load)
-                Task.detached {
-                    call.complete(Result { () throws(Failure) in try problem.drain(brokers) })
-                }
+                inTurn(call) { () async throws(Failure) in try problem.drain(brokers) }
             } catch {
                 call.fail(error)
             }

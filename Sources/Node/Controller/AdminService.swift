@@ -16,6 +16,8 @@ final class AdminService: @unchecked Sendable {
     let quorum: any QuorumControl
     /// The last answer of `describeChanges`, for which consoles ask again and again; committed records never change.
     var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
+    /// The last work that `inTurn` was given.
+    private var lastWork: Task<Void, Never>?
 
     init(
         clusterID: String, local: NodeID, controller: ActiveController, quorum: any QuorumControl
@@ -55,6 +57,26 @@ final class AdminService: @unchecked Sendable {
         controller.read { result in
             call.complete(Result { () throws(Failure) in try body(try result.get()) })
         }
+    }
+
+    /// Answers with what `work` makes off the control loop, after all earlier work, and not for a call that is over.
+    ///
+    /// So any number of callers keep one thread busy at most.
+    func inTurn<Answer>(
+        _ call: ServiceCall<Answer>, _ work: @escaping @Sendable () async throws(Failure) -> Answer
+    ) {
+        guard !call.isOver else { return }
+        let task = Task.detached { [lastWork] in
+            await lastWork?.value
+            guard !Task.isCancelled else { return }
+            do throws(Failure) {
+                call.succeed(try await work())
+            } catch {
+                call.fail(error)
+            }
+        }
+        lastWork = task
+        call.whenCancelled { task.cancel() }
     }
 
     // MARK: Topics
