@@ -24,7 +24,7 @@ public struct RecordQuery: Sendable, Hashable {
     public var isolation = ConsumerConfiguration.Isolation.readCommitted
     /// The most hits of one call, up to 1,000.
     public var maxHits: Int32 = 100
-    /// What the key, the value, and all headers of a hit together are each cut to, up to 8 MiB.
+    /// What the key, the headers and the value of a hit together are cut to, up to 8 MiB.
     public var maxHitBytes: Int32 = 1 << 20
 
     public init() {}

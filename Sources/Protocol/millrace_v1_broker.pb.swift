@@ -927,8 +927,8 @@ package nonisolated struct WireSearchRequest: Sendable {
   /// Clears the value of `jsonValue`. Subsequent reads from it will return its default value.
   package mutating func clearJsonValue() {self._jsonValue = nil}
 
-  /// The record's timestamp, in milliseconds since 1970; the end is exclusive. Timestamps need not be in order, but the
-  /// search ends once 8 MiB of batches in a row begin at `to_time` or later.
+  /// The record's timestamp, in milliseconds since 1970; the end is exclusive. Timestamps need not be in order, so
+  /// `to_time` does not end a search early; `to_offset` does.
   package var fromTime: Int64 {
     get {_fromTime ?? 0}
     set {_fromTime = newValue}
@@ -972,7 +972,7 @@ package nonisolated struct WireSearchRequest: Sendable {
   /// The answer comes once there are so many hits; 100 when 0, and 1,000 at most.
   package var maxHits: Int32 = 0
 
-  /// The key, the value, and all headers of a hit together are each cut to so many bytes; 4 KiB when 0, and 8 MiB at most.
+  /// The key, the headers and the value of a hit together are cut to so many bytes; 4 KiB when 0, and 8 MiB at most.
   /// A hit has 1,000 headers at most.
   package var maxHitBytes: Int32 = 0
 

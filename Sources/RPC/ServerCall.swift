@@ -131,11 +131,11 @@ package final class ServerCall: @unchecked Sendable {
     }
 
     /// Ends the call with a message that is written as the request was.
-    package func respond(encoded message: ByteBuffer) {
+    package func respond(encoded message: ByteBuffer, holding owner: AnyObject? = nil) {
         var body = message
         // A terminal shows its prompt on the next line.
         if encoding == .json { body.writeInteger(UInt8(ascii: "\n")) }
-        respond([body])
+        respond([body], holding: owner)
     }
 
     /// Ends the call with a page for a browser or another program.

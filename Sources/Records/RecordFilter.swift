@@ -26,14 +26,6 @@ package struct RecordFilter: Sendable {
             || mayMatch(within: batch.part(RecordBatchHeader.size..<batch.count))
     }
 
-    /// Whether the batch begins at `toTime` or later.
-    package func isLate(_ header: RecordBatchHeader) -> Bool {
-        guard let toTime else { return false }
-        // In a compacted batch the base timestamp may be a later time, at which its tombstones go.
-        return header.maxTimestamp >= toTime
-            && (header.timestampType == .logAppendTime || header.baseTimestamp >= toTime)
-    }
-
     /// Keys, values and headers lie in uncompressed records as they are, so what is wanted must be there somewhere.
     fileprivate func mayMatch(within records: UnsafeRawBufferPointer) -> Bool {
         if let text, !records.has(text) { return false }
@@ -78,8 +70,11 @@ package struct RecordSearch: Sendable {
     private let maxHits: Int
     private let maxHitBytes: Int
     package private(set) var hits: [RecordHit] = []
-    private var bytesOfHits = 0
+    /// About how much memory the hits take.
+    package private(set) var bytesOfHits = 0
+    private var hasRoom = true
 
+    /// Only a single hit may be larger.
     private static let maxBytesOfHits = 4 << 20
     private static let maxHeaders = 1_000
     /// What a hit, and each of its headers, counts for by itself.
@@ -87,7 +82,7 @@ package struct RecordSearch: Sendable {
     /// One call unpacks no further batch after so many bytes, as a few compressed bytes may stand for very many.
     private static let maxUnpackedBytes = 8 << 20
 
-    /// - Parameter maxHitBytes: what the key, the value, and all headers of a hit together are each cut to.
+    /// - Parameter maxHitBytes: what the key, the headers and the value of a hit together are cut to.
     package init(_ filter: RecordFilter, maxHits: Int, maxHitBytes: Int) {
         self.filter = filter
         self.maxHits = maxHits
@@ -95,7 +90,7 @@ package struct RecordSearch: Sendable {
     }
 
     /// No more hits are taken.
-    package var isFull: Bool { hits.count >= maxHits || bytesOfHits >= Self.maxBytesOfHits }
+    package var isFull: Bool { hits.count >= maxHits || !hasRoom }
 
     /// Looks through whole batches, whose checksums were compared and between which others may be missing.
     ///
@@ -151,6 +146,9 @@ package struct RecordSearch: Sendable {
                 filter.matches(layout, timestamp: timestamp, in: records),
                 try hasHeader(layout, index: index, in: records)
             else { continue }
+            let size = min(layout.end - layout.afterOffset, maxHitBytes)
+            hasRoom = hits.isEmpty || bytesOfHits + size <= Self.maxBytesOfHits
+            guard hasRoom else { return offset }
             try take(layout, index: index, offset: offset, timestamp: timestamp, from: records)
             if isFull { return offset + 1 }
         }
@@ -188,11 +186,12 @@ package struct RecordSearch: Sendable {
             taken += count
             return ByteBuffer(bytes: records.part(range.lowerBound..<range.lowerBound + count))
         }
-        let limit = maxHitBytes
-        var record = Record(
-            offset: offset, timestamp: timestamp, key: layout.key.map { copy($0, limit: limit) },
-            value: layout.value.map { copy($0, limit: limit) })
-        var room = limit
+        let key = layout.key.map { copy($0, limit: maxHitBytes) }
+        var record = Record(offset: offset, timestamp: timestamp, key: key, value: nil)
+        var room = maxHitBytes - (key?.readableBytes ?? 0)
+        // Neither large headers nor a large value leave the other without room.
+        let roomOfValue = min(layout.value?.count ?? 0, room / 2)
+        room -= roomOfValue
         var cursor = ByteCursor(records, from: layout.headers)
         try layout.walkHeaders(&cursor, index: index) { name, value in
             guard name.count <= room, record.headers.count < Self.maxHeaders else { return }
@@ -203,6 +202,7 @@ package struct RecordSearch: Sendable {
             record.headers.append(
                 RecordHeader(name: String(decoding: records[name], as: UTF8.self), value: value))
         }
+        record.value = layout.value.map { copy($0, limit: room + roomOfValue) }
         if record.headers.count < layout.headerCount { isTruncated = true }
         hits.append(
             RecordHit(record: record, isTruncated: isTruncated, valueBytes: layout.value?.count))

@@ -9,8 +9,6 @@ package struct SiftedBatches: Sendable {
     /// Everything below was looked at.
     package var end: Offset
     package var readBytes = 0
-    /// How many of the bytes that were read last are of batches that begin after the filter's time.
-    package var lateBytes = 0
     /// Where in the segment the next batch begins.
     var place: ReadPlace?
 
@@ -172,7 +170,6 @@ private struct BatchSift: LogSearch {
                     if header.baseOffset < end, filter.mayMatch(header, batch) {
                         sifted.batches.writeBytes(batch)
                     }
-                    sifted.lateBytes = filter.isLate(header) ? sifted.lateBytes + size : 0
                     start += size
                 }
                 sifted.readBytes += bytes.count

@@ -16,7 +16,8 @@ extension ClusterTests {
                 let producer = try Producer(client: client)
                 for number in 0..<300 {
                     var record = ProducerRecord(
-                        topic: "t", key: "k\(number)", value: #"{"order":{"id":\#(number)}}"#)
+                        topic: "t", key: "k\(number)",
+                        value: #"{"order":{"id":\#(number)},"a=b":"=\#(number)"}"#)
                     record.headers = [
                         RecordHeader(name: "rest", value: ByteBuffer(string: "\(number % 100)"))
                     ]
@@ -36,6 +37,7 @@ extension ClusterTests {
                 }
                 #expect(try await keys("--key", "k17") == ["k17"])
                 #expect(try await keys("--json", "order.id=29") == ["k29"])
+                #expect(try await keys("--json", #"["a=b"]==3"#) == ["k3"])
                 #expect(try await keys("--header", "rest=5") == ["k105", "k205", "k5"])
                 #expect(try await keys("--text", ":28").count == 11)
                 #expect(try await keys("--from-time", "-1h").count == 300)
@@ -56,12 +58,13 @@ extension ClusterTests {
                 while let from = next {
                     let answer = try await cluster.curl(
                         "Broker/Search",
-                        #"{"topic":"t","headerName":"rest","maxHits":9,"maxHitBytes":8,"fromOffset":"\#(from)"}"#,
+                        #"{"topic":"t","headerName":"rest","maxHits":9,"maxHitBytes":16,"fromOffset":"\#(from)"}"#,
                         broker: 1 + offsets.count % 2)
                     try #require(answer.status == 200, "\(answer)")
                     for hit in answer.body["hits"] as? [[String: Any]] ?? [] {
                         let record = try #require(hit["record"] as? [String: Any])
-                        #expect((record["value"] as? [String: String]) == ["text": #"{"order""#])
+                        let text = (record["value"] as? [String: String])?["text"]
+                        #expect(text?.hasPrefix(#"{"orde"#) == true)
                         #expect(hit["truncated"] as? Bool == true)
                         offsets.append(try #require(Int(record["offset"] as? String ?? "")))
                     }

@@ -131,6 +131,23 @@ import Testing
         #expect(search.hits.last?.record.headers.map(\.name) == ["pad"])
     }
 
+    @Test func allPartsOfAHitShareOneLimit() throws {
+        var search = RecordSearch(RecordFilter(), maxHits: 1, maxHitBytes: 42)
+        _ = try search.look(through: batch(), at: 0..<99, leavingOut: .init())
+        let record = try #require(search.hits.first?.record)
+        let parts = [record.key, record.value] + record.headers.map(\.value)
+        #expect(parts.map { $0?.readableBytes } == [2, 20, 17])
+    }
+
+    @Test func aHitThatWouldMakeTheAnswerTooLargeIsLeftForTheNext() throws {
+        let value = ByteBuffer(repeating: 0, count: 3 << 20)
+        var batches = batch(value: value)
+        batches.writeImmutableBuffer(batch(value: value, at: 1))
+        var search = RecordSearch(RecordFilter(), maxHits: 9, maxHitBytes: 8 << 20)
+        #expect(try search.look(through: batches, at: 0..<2, leavingOut: .init()) == 1)
+        #expect(search.isFull && search.hits.count == 1)
+    }
+
     @Test func abortedRecordsAndMarkersAreNotFound() throws {
         var batches = ByteBuffer()
         for offset: Offset in [0, 1, 2] {

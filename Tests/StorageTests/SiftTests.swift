@@ -60,19 +60,6 @@ import Testing
         #expect(readBytes < 700)
     }
 
-    @Test func batchesThatBeginTooLateAreCountedAndStillKept() throws {
-        let directory = try TemporaryDirectory()
-        let log = try makeLog(in: directory)
-        var filter = RecordFilter()
-        filter.toTime = 11
-        let read = try log.sift(
-            from: 0, below: 12, readable: 12, filter: filter, maxReadBytes: 1 << 20,
-            maxKeptBytes: 1 << 20)
-        let sifted = try #require(try settle(read, in: log))
-        #expect(sifted.lateBytes * 2 == sifted.readBytes)
-        #expect(sifted.batches.readableBytes == sifted.readBytes)
-    }
-
     @Test func aDamagedBatchIsAnErrorAndNoMiss() throws {
         let directory = try TemporaryDirectory()
         let log = try makeLog(in: directory)

@@ -94,9 +94,10 @@ struct SearchCommand: AsyncParsableCommand {
             RecordHeader(name: header.name, value: header.value.map { ByteBuffer(bytes: $0) })
         }
         query.text = text
-        if let parts = json?.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false) {
-            query.jsonPath = parts.first.map(String.init)
-            query.jsonValue = parts.dropFirst().first.map(String.init)
+        // A name between brackets and quotes may have an equals sign.
+        if let parts = json?.wholeMatch(of: /(?s)((?:\["[^"]*"\]|\['[^']*'\]|[^=])*+)(?:=(.*))?/) {
+            query.jsonPath = String(parts.1)
+            query.jsonValue = parts.2.map(String.init)
         }
         (query.fromTime, query.toTime) = (fromTime?.milliseconds, toTime?.milliseconds)
         (query.fromOffset, query.toOffset) = (fromOffset, toOffset)

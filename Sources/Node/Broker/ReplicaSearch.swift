@@ -22,9 +22,7 @@ final class ReplicaSearch: @unchecked Sendable {
     private var position = Offset(0)
     private var deadline = NIODeadline.distantFuture
     private var readBytes = 0
-    /// The bytes in a row, up to `position`, of batches that begin after the time that is asked for.
-    private var lateBytes = 0
-    /// Stands for the batches that are kept from one thread to the next.
+    /// Stands for the batches that are kept from one thread to the next, and in the end for the hits.
     private var share: FetchMemory.Share?
     /// Gives up what the search waits for.
     private var giveUp: (() -> Void)?
@@ -33,8 +31,6 @@ final class ReplicaSearch: @unchecked Sendable {
     private static let maxTime = TimeAmount.milliseconds(250)
     private static let readBytesOfStep = 8 << 20
     private static let keptBytesOfStep = 1 << 20
-    /// Timestamps need not be in order, but after so many late bytes in a row no earlier record is expected any more.
-    private static let maxLateBytes = 8 << 20
 
     /// - Parameters:
     ///   - owner: the connection that the answer goes to.
@@ -175,9 +171,6 @@ final class ReplicaSearch: @unchecked Sendable {
         attempt { log throws(Failure) in
             position = min(stop ?? sifted.end, offsets.upperBound)
             readBytes += sifted.readBytes
-            let isAllLate = sifted.lateBytes == sifted.readBytes
-            lateBytes = stop == nil ? sifted.lateBytes + (isAllLate ? lateBytes : 0) : 0
-            if lateBytes >= Self.maxLateBytes { position = offsets.upperBound }
             guard position < offsets.upperBound, !found.isFull, readBytes < request.maxScanBytes,
                 replica.eventLoop.now < deadline
             else { return finish(in: log) }
@@ -198,12 +191,14 @@ final class ReplicaSearch: @unchecked Sendable {
 
     private func finish(in log: Log) {
         let end = offsets.upperBound
+        share?.resize(to: found.bytesOfHits)
         complete(
             .success(
                 SearchOutcome(
                     hits: found.hits, nextOffset: position < end ? position : nil, endOffset: end,
                     scannedBytes: log.approximateBytes(from: offsets.lowerBound, below: position),
-                    remainingBytes: log.approximateBytes(from: position, below: end))))
+                    remainingBytes: log.approximateBytes(from: position, below: end),
+                    share: share)))
     }
 
     private func complete(_ result: Result<SearchOutcome, Failure>) {

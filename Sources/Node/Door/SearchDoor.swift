@@ -34,7 +34,11 @@ enum SearchDoor {
         ) {
             Result { () throws(Failure) in try encoding.encode(WireSearchResponse(outcome)) }
         } then: { result in
-            if let result { call.end(with: result) { call.respond(encoded: $0) } }
+            guard let result else { return }
+            call.end(with: result) { message in
+                outcome.share?.resize(to: message.readableBytes)
+                call.respond(encoded: message, holding: outcome.share)
+            }
         }
         call.onCancel = { ticket.cancel() }
     }

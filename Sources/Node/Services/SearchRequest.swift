@@ -46,4 +46,6 @@ struct SearchOutcome: Sendable {
     /// Estimates, of the bytes that the call has come past and of those that are left.
     var scannedBytes: Int64 = 0
     var remainingBytes: Int64 = 0
+    /// Counts the hits as memory for answers until they are sent; `nil` if another broker has found them.
+    var share: FetchMemory.Share?
 }
