@@ -160,7 +160,8 @@ class Load:
     def __enter__(self):
         self.members = [
             subprocess.Popen(
-                [BINARY, "consume", "orders", "--group", "billing", "--from-beginning", "--bootstrap", self.cluster.address()],
+                [BINARY, "consume", "orders", "--group", "billing", "--from-beginning",
+                 "--bootstrap", self.cluster.address()],
                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(2)]
         self.writer.start()
         return self

@@ -121,7 +121,8 @@ def search(tab, cluster):
 
 def hostile_contents(tab, cluster):
     """Nothing in a record or a name becomes markup in the page, or a command in a shell."""
-    attack = "<img src=//example.com/x onerror=alert(1)><script>alert(2)</script>'\"; touch hacked; $(touch hacked) `touch hacked` \\"
+    attack = "<img src=//example.com/x onerror=alert(1)><script>alert(2)</script>"
+    attack += "'\"; touch hacked; $(touch hacked) `touch hacked` \\"
     record = {
         "key": {"text": attack}, "value": {"text": attack + "\n\x1b[2J\u202e" + "W" * 3000},
         "headers": [{"name": attack, "value": {"bytes": "/wAB"}}]}
@@ -291,7 +292,8 @@ def reset_offsets(tab, cluster):
 
 def queue(tab, cluster):
     def acquire(most):
-        answer = cluster.call("Queues/Acquire", group="mailers", worker="mailer-1", topics=["jobs"], maxRecords=most, maxWaitMs=60000)
+        answer = cluster.call(
+            "Queues/Acquire", group="mailers", worker="mailer-1", topics=["jobs"], maxRecords=most, maxWaitMs=60000)
         return [int(found["record"]["offset"]) for found in answer["records"]]
 
     cluster.create("jobs")

@@ -3,11 +3,35 @@
 import { command, isSignedIn, session } from "./api.js";
 import { byName, capitalized, clock, count, rate } from "./format.js";
 import {
-  badge, card, code, commands, empty, faint, field, filterBox, h, heading, matchesFilter, note, paged, table, valuesOf, when,
+  badge,
+  card,
+  code,
+  commands,
+  empty,
+  faint,
+  field,
+  filterBox,
+  h,
+  heading,
+  matchesFilter,
+  note,
+  paged,
+  table,
+  valuesOf,
+  when,
 } from "./view.js";
 
 const operations = [
-  "read", "write", "create", "delete", "alter", "describe", "describe-configs", "alter-configs", "idempotent-write", "cluster-action",
+  "read",
+  "write",
+  "create",
+  "delete",
+  "alter",
+  "describe",
+  "describe-configs",
+  "alter-configs",
+  "idempotent-write",
+  "cluster-action",
 ];
 const resourceTypes = ["topic", "group", "transactional-id", "cluster"];
 const modes = {
@@ -17,8 +41,10 @@ const modes = {
 };
 
 export function accessPage(page) {
-  const access = page.poll(async () =>
-    ({ rules: [], credentials: [], roles: [], quotas: [], ...await page.call("Access/DescribeAccess") }), 10000);
+  const access = page.poll(
+    async () => ({ rules: [], credentials: [], roles: [], quotas: [], ...(await page.call("Access/DescribeAccess")) }),
+    10000,
+  );
   const denials = page.poll(async () => (await page.call("Access/DescribeDenials")).denials ?? [], 5000);
   const { caller } = session;
   const { user, operation = "read", type = "topic", name, host } = page.query;
@@ -34,25 +60,50 @@ export function accessPage(page) {
 
   return () => [
     heading("Access", { below: [badge(tone, mode), meaning] }),
-    card("Why is something allowed or denied?", null, h("form.stack", { onsubmit: submit },
-      h("div.fields.question",
-        field("User", "user", { value: user ?? (isSignedIn() ? caller.user : ""), required: true }),
-        field("Operation", "operation", { value: operation, options: operations.map((option) => [option]) }),
-        field("Kind", "type", { value: type, options: resourceTypes.map((option) => [option]) }),
-        field("Name", "name", { value: name, placeholder: "orders" }),
-        field("From the address", "host", { value: host, placeholder: "any" }),
-        h("button.primary", { id: "explain" }, "Explain")),
-      h("div", { role: "status" },
-        user && !isAsked && note("plain", h("p", `Give the name of the ${type}.`)),
-        answer && when(answer, (found) => explanation(question, found))))),
+    card(
+      "Why is something allowed or denied?",
+      null,
+      h(
+        "form.stack",
+        { onsubmit: submit },
+        h(
+          "div.fields.question",
+          field("User", "user", { value: user ?? (isSignedIn() ? caller.user : ""), required: true }),
+          field("Operation", "operation", { value: operation, options: operations.map((option) => [option]) }),
+          field("Kind", "type", { value: type, options: resourceTypes.map((option) => [option]) }),
+          field("Name", "name", { value: name, placeholder: "orders" }),
+          field("From the address", "host", { value: host, placeholder: "any" }),
+          h("button.primary", { id: "explain" }, "Explain"),
+        ),
+        h(
+          "div",
+          { role: "status" },
+          user && !isAsked && note("plain", h("p", `Give the name of the ${type}.`)),
+          answer && when(answer, (found) => explanation(question, found)),
+        ),
+      ),
+    ),
     when(access, (found) => [
       card("Rules", found.rules.length > 0 && filterBox(page, "Filter rules"), ruleTable(page, found.rules)),
-      card("Denied lately", h("span.small.faint", "at this broker"), when(denials, (all) => denialList(page, all))),
+      card(
+        "Denied lately",
+        h("span.small.faint", "at this broker"),
+        when(denials, (all) => denialList(page, all)),
+      ),
       h("div.cards", card("Users", null, userTable(page, found)), card("Quotas", null, quotaTable(page, found.quotas))),
     ]),
     commands(
-      isAsked && command("acl explain", [], { user, operation, host, ...(resourceTypes.includes(type) && { [type]: type === "cluster" || name }) }),
-      command("acl list"), command("user list"), command("quota list")),
+      isAsked &&
+        command("acl explain", [], {
+          user,
+          operation,
+          host,
+          ...(resourceTypes.includes(type) && { [type]: type === "cluster" || name }),
+        }),
+      command("acl list"),
+      command("user list"),
+      command("quota list"),
+    ),
   ];
 }
 
@@ -65,18 +116,32 @@ function reasonText(reason) {
 function denialList(page, denials) {
   if (denials.length === 0) return h("p.faint", "This broker has denied nothing since it started.");
   const { rows, pager } = paged(page, denials, "denials", 5);
-  return [h("ol.timeline", rows.map(({ timestamp, host, event, reason = "" }) =>
-    h("li", { key: `${timestamp} ${reason}`, class: event === "denied" ? "bad" : "warn" },
-      h("p", reasonText(reason)),
-      h("p.small.faint", [clock(timestamp), event, host && `from ${host}`].filter(Boolean).join(" · "))))), pager];
+  return [
+    h(
+      "ol.timeline",
+      rows.map(({ timestamp, host, event, reason = "" }) =>
+        h(
+          "li",
+          { key: `${timestamp} ${reason}`, class: event === "denied" ? "bad" : "warn" },
+          h("p", reasonText(reason)),
+          h("p.small.faint", [clock(timestamp), event, host && `from ${host}`].filter(Boolean).join(" · ")),
+        ),
+      ),
+    ),
+    pager,
+  ];
 }
 
 function explanation({ user, operation, resourceType, resourceName }, { allowed, reason = "", authorization }) {
   const thing = resourceType === "cluster" ? "the cluster" : `the ${resourceType} ${resourceName}`;
-  return note(allowed ? "good" : "bad",
+  return note(
+    allowed ? "good" : "bad",
     h("p", h("strong", `${allowed ? "Allowed" : "Denied"}: ${user} may ${allowed ? "" : "not "}${operation} ${thing}`)),
     h("p", reasonText(reason)),
-    !allowed && authorization !== "enforce" && h("p.faint", "This is what the rules say. This broker does not enforce them."));
+    !allowed &&
+      authorization !== "enforce" &&
+      h("p.faint", "This is what the rules say. This broker does not enforce them."),
+  );
 }
 
 function ruleTable(page, rules) {
@@ -94,11 +159,23 @@ function ruleTable(page, rules) {
     if (name === "*" && !prefix) return `every ${type}`;
     return [faint(prefix ? `${type}s that begin with ` : `${type} `), name];
   }
-  return [table([
-    ["Who", ({ principal }) => (principal === "User:*" ? "everybody" : principal.replace(/^User:/, "").replace(/^Role:/, "role ")), "name"],
-    ["May", (rule) => [rule.deny && [badge("bad", "never"), " "], rule.operations.join(", ")], "text"],
-    ["What", (rule) => [resource(rule), rule.host && rule.host !== "*" && [faint(" from "), rule.host]], "text"],
-  ], rows, ({ key }) => key), pager];
+  return [
+    table(
+      [
+        [
+          "Who",
+          ({ principal }) =>
+            principal === "User:*" ? "everybody" : principal.replace(/^User:/, "").replace(/^Role:/, "role "),
+          "name",
+        ],
+        ["May", (rule) => [rule.deny && [badge("bad", "never"), " "], rule.operations.join(", ")], "text"],
+        ["What", (rule) => [resource(rule), rule.host && rule.host !== "*" && [faint(" from "), rule.host]], "text"],
+      ],
+      rows,
+      ({ key }) => key,
+    ),
+    pager,
+  ];
 }
 
 function userTable(page, { credentials, roles }) {
@@ -107,11 +184,18 @@ function userTable(page, { credentials, roles }) {
   const names = [...new Set([...withPassword, ...rolesOf.keys()])].sort(byName);
   if (names.length === 0) return empty("No users", ["They are made with ", h("code", "millrace user create"), "."]);
   const { rows, pager } = paged(page, names, "users", 20);
-  return [table([
-    ["User", (name) => name, "name"],
-    ["Password", (name) => (withPassword.has(name) ? "yes" : faint("none"))],
-    ["Roles", (name) => rolesOf.get(name)?.join(", ") || faint("none"), "text"],
-  ], rows, (name) => name), pager];
+  return [
+    table(
+      [
+        ["User", (name) => name, "name"],
+        ["Password", (name) => (withPassword.has(name) ? "yes" : faint("none"))],
+        ["Roles", (name) => rolesOf.get(name)?.join(", ") || faint("none"), "text"],
+      ],
+      rows,
+      (name) => name,
+    ),
+    pager,
+  ];
 }
 
 function quotaTable(page, quotas) {
@@ -119,9 +203,23 @@ function quotaTable(page, quotas) {
   const named = (kind, name) => name && (name === "*" ? `each ${kind}` : `${kind} ${name}`);
   const kinds = { producer_byte_rate: "writes", consumer_byte_rate: "reads", request_rate: "requests" };
   const { rows, pager } = paged(page, quotas, "quotas", 20);
-  return [table([
-    ["Who", ({ user, clientId }) => [named("user", user), named("client", clientId)].filter(Boolean).join(" as "), "name"],
-    ["What", ({ name }) => kinds[name] ?? name],
-    ["At each broker", ({ name, perSecond }) => (name === "request_rate" ? `${count(perSecond)}/s` : rate(perSecond)), "number"],
-  ], rows), pager];
+  return [
+    table(
+      [
+        [
+          "Who",
+          ({ user, clientId }) => [named("user", user), named("client", clientId)].filter(Boolean).join(" as "),
+          "name",
+        ],
+        ["What", ({ name }) => kinds[name] ?? name],
+        [
+          "At each broker",
+          ({ name, perSecond }) => (name === "request_rate" ? `${count(perSecond)}/s` : rate(perSecond)),
+          "number",
+        ],
+      ],
+      rows,
+    ),
+    pager,
+  ];
 }

@@ -80,7 +80,9 @@ export async function call(method, request = {}, options = {}) {
   let response, text;
   try {
     response = await fetch(`../millrace.v1.${method}`, {
-      method: "POST", headers, body: JSON.stringify(request),
+      method: "POST",
+      headers,
+      body: JSON.stringify(request),
       signal: signal ? AbortSignal.any([signal, patience]) : patience,
     });
     text = await response.text();
@@ -141,8 +143,11 @@ export async function inParallel(items, work) {
 
 /** The metadata of one topic, by the given way to call. */
 export async function describeTopic(call, name) {
-  const { topics: [topic] } = await call("Broker/Metadata", { topics: [name] });
-  if (topic.error === "UNKNOWN_TOPIC_OR_PARTITION") throw new CallError(404, { message: `There is no topic “${name}”.` });
+  const {
+    topics: [topic],
+  } = await call("Broker/Metadata", { topics: [name] });
+  if (topic.error === "UNKNOWN_TOPIC_OR_PARTITION")
+    throw new CallError(404, { message: `There is no topic “${name}”.` });
   if (topic.error) {
     const status = topic.error === "TOPIC_AUTHORIZATION_FAILED" ? 403 : 500;
     throw new CallError(status, { message: topic.errorMessage || topic.error });
@@ -170,10 +175,14 @@ function connectionOptions() {
  */
 export function command(name, operands = [], options = {}) {
   const words = Object.entries({ ...options, ...connectionOptions() }).flatMap(([option, values]) =>
-    [values].flat().filter((value) => value || value === 0).map((value) => {
-      if (value === true) return `--${option}`;
-      return `--${option}${String(value).startsWith("-") ? "=" : " "}${quoted(value)}`;
-    }));
+    [values]
+      .flat()
+      .filter((value) => value || value === 0)
+      .map((value) => {
+        if (value === true) return `--${option}`;
+        return `--${option}${String(value).startsWith("-") ? "=" : " "}${quoted(value)}`;
+      }),
+  );
   // A name that begins with a dash would be taken for an option.
   const isAmbiguous = operands.some((operand) => String(operand).startsWith("-"));
   const rest = isAmbiguous ? [...words, "--", ...operands.map(quoted)] : [...operands.map(quoted), ...words];

@@ -32,10 +32,13 @@ function curve(samples, name, tone, top) {
     const x = (100 * (sample.time - start)) / (end - start);
     runs.at(-1).push([x.toFixed(2), (100 - (100 * sample[name]) / top).toFixed(2)]);
   });
-  return h("g", { class: tone },
+  return h(
+    "g",
+    { class: tone },
     h("path.area", { d: runs.map((run) => `M${run[0][0]},100L${run.join("L")}V100Z`).join("") }),
     h("path.line", { d: runs.map((run) => `M${run[0]}L${run.join("L")}`).join("") }),
-    h("path.line.now", { d: `M${runs.at(-1).at(-1)}h0` }));
+    h("path.line.now", { d: `M${runs.at(-1).at(-1)}h0` }),
+  );
 }
 
 const box = { viewBox: "0 0 100 100", preserveAspectRatio: "none" };
@@ -45,23 +48,42 @@ export function chart(label, samples, series, format, least) {
   if (samples.length === 0) return null;
   const lines = Object.entries(series);
   const top = roundUp(Math.max(least, 1.05 * largest(lines, ([name]) => largest(samples, (sample) => sample[name]))));
-  return h("figure.chart", { role: "img", "aria-label": label },
-    h("div.scale", [top, top / 2, 0].map((value) => h("span", format(value)))),
-    h("svg", box, h("path.grid", { d: "M0,0H100M0,50H100M0,100H100" }),
-      lines.map(([name, tone]) => curve(samples, name, tone, top))),
-    h("div.times", spanOf(samples).map((time) => h("span", clock(time)))));
+  return h(
+    "figure.chart",
+    { role: "img", "aria-label": label },
+    h(
+      "div.scale",
+      [top, top / 2, 0].map((value) => h("span", format(value))),
+    ),
+    h(
+      "svg",
+      box,
+      h("path.grid", { d: "M0,0H100M0,50H100M0,100H100" }),
+      lines.map(([name, tone]) => curve(samples, name, tone, top)),
+    ),
+    h(
+      "div.times",
+      spanOf(samples).map((time) => h("span", clock(time))),
+    ),
+  );
 }
 
 export function sparkline(samples, name, tone, least) {
   if (samples.length === 0) return null;
-  const top = Math.max(least, largest(samples, (sample) => sample[name]));
+  const top = Math.max(
+    least,
+    largest(samples, (sample) => sample[name]),
+  );
   return h("svg.spark", { ...box, "aria-hidden": "true" }, curve(samples, name, tone, top));
 }
 
 export function meter(label, share, tone = "accent") {
   return h("div.meter", {
-    class: tone, style: { "--share": share || 0 },
-    role: "meter", "aria-label": label, "aria-valuenow": Math.round(100 * share) || 0,
+    class: tone,
+    style: { "--share": share || 0 },
+    role: "meter",
+    "aria-label": label,
+    "aria-valuenow": Math.round(100 * share) || 0,
   });
 }
 
@@ -79,10 +101,13 @@ export function strip(label, partitions, { format, tone, top, limit = 32, isTall
     const troubles = some.map((partition) => partition.trouble).filter(Boolean);
     const trouble = troubles.find((found) => found.tone === "bad") ?? troubles[0];
     const name = some.length > 1 ? `Partitions ${first}-${first + some.length - 1}, at most` : `Partition ${first}`;
-    cells.push(h("span", {
-      class: trouble?.tone, title: `${name}: ${format(value)}${trouble ? `, ${trouble.text}` : ""}`,
-      style: { "--share": trouble && !isTall ? 0.9 : (value / (top || 1)).toFixed(3) },
-    }));
+    cells.push(
+      h("span", {
+        class: trouble?.tone,
+        title: `${name}: ${format(value)}${trouble ? `, ${trouble.text}` : ""}`,
+        style: { "--share": trouble && !isTall ? 0.9 : (value / (top || 1)).toFixed(3) },
+      }),
+    );
   }
   return h("div.strip", { class: `${tone} ${isTall ? "tall" : ""}`, role: "img", "aria-label": label }, cells);
 }

@@ -30,7 +30,12 @@ function openModal(label, draw) {
  */
 export function askForChange(page, { title, action, isDangerous, fields, command, preview, perform }) {
   let values = {};
-  let plan, error, timer, pending, isBusy = false, isSubmitted = false;
+  let plan,
+    error,
+    timer,
+    pending,
+    isBusy = false,
+    isSubmitted = false;
 
   function look(delay) {
     values = valuesOf(modal.element.querySelector("form"));
@@ -38,7 +43,10 @@ export function askForChange(page, { title, action, isDangerous, fields, command
     isSubmitted = false;
     clearTimeout(timer);
     timer = setTimeout(async () => {
-      const outcome = await (async () => preview(asked))().then((found) => [found], (failure) => [undefined, failure]);
+      const outcome = await (async () => preview(asked))().then(
+        (found) => [found],
+        (failure) => [undefined, failure],
+      );
       // The answer is of no use if something else was typed meanwhile.
       if (pending !== asked) return;
       [plan, error] = outcome;
@@ -69,22 +77,32 @@ export function askForChange(page, { title, action, isDangerous, fields, command
     page.refresh();
   }
 
-  const modal = openModal(title, ({ close }) => h("form.stack", {
-    novalidate: true,
-    oninput: () => look(200),
-    onsubmit: (event) => (event.preventDefault(), submit()),
-  },
-    h("h2", title),
-    fields?.(values),
-    h("div.stack", { "aria-live": "polite", "aria-busy": String(Boolean(pending)) },
-      plan && note(plan.isIncomplete ? "plain" : isDangerous ? "warn" : "accent", plan.text),
-      error && problem(error),
-      !plan && !error && note("plain", h("p", "Working out what this will do…"))),
-    commandLine(command(values)),
-    h("div.row",
-      !mayChange() && [h("span.small.faint", "The console is read-only."), permissionButton()],
-      h("button.end", { type: "button", onclick: close, autofocus: !fields }, "Cancel"),
-      h("button.primary", { class: isDangerous && "bad", "aria-disabled": String(!isReady()) }, action))));
+  const modal = openModal(title, ({ close }) =>
+    h(
+      "form.stack",
+      {
+        novalidate: true,
+        oninput: () => look(200),
+        onsubmit: (event) => (event.preventDefault(), submit()),
+      },
+      h("h2", title),
+      fields?.(values),
+      h(
+        "div.stack",
+        { "aria-live": "polite", "aria-busy": String(Boolean(pending)) },
+        plan && note(plan.isIncomplete ? "plain" : isDangerous ? "warn" : "accent", plan.text),
+        error && problem(error),
+        !plan && !error && note("plain", h("p", "Working out what this will do…")),
+      ),
+      commandLine(command(values)),
+      h(
+        "div.row",
+        !mayChange() && [h("span.small.faint", "The console is read-only."), permissionButton()],
+        h("button.end", { type: "button", onclick: close, autofocus: !fields }, "Cancel"),
+        h("button.primary", { class: isDangerous && "bad", "aria-disabled": String(!isReady()) }, action),
+      ),
+    ),
+  );
   look(0);
 }
 
@@ -95,13 +113,17 @@ export function permissionButton() {
 }
 
 export function openSignIn() {
-  const form = signInForm(() => modal.redraw(), () => modal.close());
+  const form = signInForm(
+    () => modal.redraw(),
+    () => modal.close(),
+  );
   const modal = openModal("Sign in", () => form());
 }
 
 /** Returns the function that draws a form for signing in. */
 export function signInForm(redraw, done) {
-  let error, wantsToken = false;
+  let error,
+    wantsToken = false;
   const offers = (way) => session.caller?.signIn?.includes(way);
 
   async function submit(event) {
@@ -125,19 +147,35 @@ export function signInForm(redraw, done) {
 
   return () => {
     if (!canSignIn()) {
-      return note("warn", h("strong", "Nobody can sign in here"),
-        h("p", "Passwords and tokens are taken over TLS only. Open the console at a listener that has TLS."));
+      return note(
+        "warn",
+        h("strong", "Nobody can sign in here"),
+        h("p", "Passwords and tokens are taken over TLS only. Open the console at a listener that has TLS."),
+      );
     }
-    return h("form.stack", { onsubmit: submit },
+    return h(
+      "form.stack",
+      { onsubmit: submit },
       h("h2", "Sign in to Millrace"),
-      wantsToken || !offers("password") ? field("Token", "token", { type: "password", required: true }) : [
-        field("User", "user", { autocomplete: "username", required: true }),
-        field("Password", "password", { type: "password", autocomplete: "current-password", required: true }),
-      ],
-      h("div", { role: "alert" }, error ? problem(error) : h("p.small.faint", "You stay signed in until this tab is closed.")),
-      h("div.row",
+      wantsToken || !offers("password")
+        ? field("Token", "token", { type: "password", required: true })
+        : [
+            field("User", "user", { autocomplete: "username", required: true }),
+            field("Password", "password", { type: "password", autocomplete: "current-password", required: true }),
+          ],
+      h(
+        "div",
+        { role: "alert" },
+        error ? problem(error) : h("p.small.faint", "You stay signed in until this tab is closed."),
+      ),
+      h(
+        "div.row",
         h("button.primary", "Sign in"),
-        offers("token") && offers("password") && button(wantsToken ? "Use a password" : "Use a token", switchWay, "quiet"),
-        done && button("Cancel", done, "end")));
+        offers("token") &&
+          offers("password") &&
+          button(wantsToken ? "Use a password" : "Use a token", switchWay, "quiet"),
+        done && button("Cancel", done, "end"),
+      ),
+    );
   };
 }

@@ -89,7 +89,12 @@ export function splitPair(text) {
 }
 
 /** The pairs of a text with one "name=value" in each line. */
-export const pairs = (text = "") => text.split("\n").map((line) => line.trim()).filter(Boolean).map(splitPair);
+export const pairs = (text = "") =>
+  text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter(Boolean)
+    .map(splitPair);
 
 /** Lists numbers with runs folded, as in "0-2,7". */
 export function ranges(numbers) {

@@ -8,12 +8,31 @@ import { queueTable } from "./queues.js";
 import { readRecord, snippet } from "./record.js";
 import { resetOffsets } from "./reset.js";
 import {
-  badge, button, card, commands, empty, faint, figures, filterBox, h, heading, link, matchesFilter, note, paged, table, when,
+  badge,
+  button,
+  card,
+  commands,
+  empty,
+  faint,
+  figures,
+  filterBox,
+  h,
+  heading,
+  link,
+  matchesFilter,
+  note,
+  paged,
+  table,
+  when,
 } from "./view.js";
 
 /** A group with its lag, which is the longest that a record has waited. Each call adds to the history of that lag. */
 export async function describeGroup(page, name) {
-  const { members = [], partitions = [], ...rest } = await page.call("Groups/DescribeGroup", { group: name, withLag: true });
+  const {
+    members = [],
+    partitions = [],
+    ...rest
+  } = await page.call("Groups/DescribeGroup", { group: name, withLag: true });
   const lagMs = largest(partitions, (partition) => partition.lagMs);
   const isPartial = partitions.some((partition) => partition.error);
   if (!isPartial) remember(`lag ${name}`, { lagMs });
@@ -22,10 +41,13 @@ export async function describeGroup(page, name) {
 
 /** Describes groups, and leaves out those that were deleted meanwhile or can't be described now. */
 async function describeGroups(page, summaries) {
-  return (await inParallel(summaries, ({ group }) => describeGroup(page, group).catch(() => undefined))).filter(Boolean);
+  return (await inParallel(summaries, ({ group }) => describeGroup(page, group).catch(() => undefined))).filter(
+    Boolean,
+  );
 }
 
-export const describeAllGroups = async (page) => describeGroups(page, (await page.call("Groups/ListGroups")).groups ?? []);
+export const describeAllGroups = async (page) =>
+  describeGroups(page, (await page.call("Groups/ListGroups")).groups ?? []);
 
 const states = {
   GROUP_STATE_EMPTY: ["plain", "no members"],
@@ -50,7 +72,11 @@ function trendOf({ name, lagMs, isPartial, members }) {
 }
 
 export function groupsPage(page) {
-  const shownOf = (groups) => paged(page, groups.filter(({ group }) => matchesFilter(page, group)));
+  const shownOf = (groups) =>
+    paged(
+      page,
+      groups.filter(({ group }) => matchesFilter(page, group)),
+    );
   const described = new Map();
   const source = page.poll(async () => {
     const { groups = [], missingPartitions } = await page.call("Groups/ListGroups");
@@ -65,23 +91,37 @@ export function groupsPage(page) {
 
   function list({ groups, missingPartitions }) {
     const { rows, pager } = shownOf(groups);
-    const known = (cell) => ({ group }) => (described.has(group) ? cell(described.get(group)) : faint("–"));
+    const known =
+      (cell) =>
+      ({ group }) =>
+        described.has(group) ? cell(described.get(group)) : faint("–");
     const trend = (group) => {
       const [tone, words] = trendOf(group);
-      return h("div.trend", sparkline(historyOf(`lag ${group.name}`), "lagMs", tone, 10000), h("span.toned.small", { class: tone }, words));
+      return h(
+        "div.trend",
+        sparkline(historyOf(`lag ${group.name}`), "lagMs", tone, 10000),
+        h("span.toned.small", { class: tone }, words),
+      );
     };
     return [
-      missingPartitions && h("div.above", note("warn", h("p", "Some coordinators do not answer, so groups may be missing here."))),
-      groups.length === 0 && empty("No consumer groups yet", "A group appears when a consumer reads as a member of it."),
+      missingPartitions &&
+        h("div.above", note("warn", h("p", "Some coordinators do not answer, so groups may be missing here."))),
+      groups.length === 0 &&
+        empty("No consumer groups yet", "A group appears when a consumer reads as a member of it."),
       groups.length > 0 && rows.length === 0 && empty("No group has such a name"),
-      rows.length > 0 && table([
-        ["Group", ({ group }) => link(["groups", group], group), "name"],
-        ["State", stateBadge, "optional"],
-        ["Members", ({ members }) => count(members), "number optional"],
-        ["Records behind", known(({ lag }) => count(lag)), "number optional"],
-        ["Lag", known(({ lagMs }) => h("strong", duration(lagMs))), "number"],
-        ["Trend", known(trend), "wide"],
-      ], rows, ({ group }) => group),
+      rows.length > 0 &&
+        table(
+          [
+            ["Group", ({ group }) => link(["groups", group], group), "name"],
+            ["State", stateBadge, "optional"],
+            ["Members", ({ members }) => count(members), "number optional"],
+            ["Records behind", known(({ lag }) => count(lag)), "number optional"],
+            ["Lag", known(({ lagMs }) => h("strong", duration(lagMs))), "number"],
+            ["Trend", known(trend), "wide"],
+          ],
+          rows,
+          ({ group }) => group,
+        ),
       pager,
     ];
   }
@@ -90,9 +130,16 @@ export function groupsPage(page) {
   page.onQuery = () => (clearTimeout(timer), (timer = setTimeout(page.refresh, 250)));
 
   return () => [
-    heading("Groups", { below: "Lag is how long the oldest unread record has waited.", actions: filterBox(page, "Filter groups") }),
+    heading("Groups", {
+      below: "Lag is how long the oldest unread record has waited.",
+      actions: filterBox(page, "Filter groups"),
+    }),
     card("Consumer groups", null, when(source, list)),
-    card("Queues", null, when(queues, (all) => queueTable(page, all))),
+    card(
+      "Queues",
+      null,
+      when(queues, (all) => queueTable(page, all)),
+    ),
     commands(command("group list")),
   ];
 }
@@ -100,7 +147,8 @@ export function groupsPage(page) {
 const placeOf = ({ topic, partition }) => `${topic}/${partition}`;
 const positionOf = (partition) => partition.committedOffset ?? partition.logStartOffset;
 /** A member by its instance, or else by its client and the end of its id, in which Kafka's clients differ. */
-const memberName = ({ instanceId, clientId, memberId }) => instanceId || (clientId ? `${clientId} …${memberId.slice(-6)}` : memberId);
+const memberName = ({ instanceId, clientId, memberId }) =>
+  instanceId || (clientId ? `${clientId} …${memberId.slice(-6)}` : memberId);
 
 export function groupPage(page, name) {
   const shownOf = (group) => paged(page, group.partitions, "page", 24);
@@ -124,22 +172,41 @@ export function groupPage(page, name) {
     if (partition.error) return h("span.toned.warn", { title: partition.error }, partition.error);
     const { record } = nextRecords.get(placeOf(partition)) ?? {};
     if (!record) return faint(number(partition.lag) ? "–" : "at the end");
-    return link(["records", partition.topic, partition.partition, record.offset], h("span.mono",
-      h("span.faint.optional", clock(record.timestamp), " "), h("span.toned.accent", snippet(record.key)), " ", snippet(record.value)));
+    return link(
+      ["records", partition.topic, partition.partition, record.offset],
+      h(
+        "span.mono",
+        h("span.faint.optional", clock(record.timestamp), " "),
+        h("span.toned.accent", snippet(record.key)),
+        " ",
+        snippet(record.value),
+      ),
+    );
   }
 
   function partitionTable(group) {
     if (group.partitions.length === 0) return empty("Nothing is committed yet");
     const { rows, pager } = shownOf(group);
     const holder = ({ memberId }) => group.members.find((member) => member.memberId === memberId);
-    return [table([
-      ["Partition", ({ topic, partition }) => link(["topics", topic], topic, faint(` · ${partition}`)), "name"],
-      ["Held by", (partition) => (holder(partition) ? memberName(holder(partition)) : faint("nobody")), "text optional"],
-      ["Offset", ({ committedOffset }) => committedOffset ?? faint("none"), "number optional"],
-      ["Behind", ({ lag, error }) => (error ? "–" : count(lag)), "number optional"],
-      ["Lag", ({ lagMs, error }) => (error ? "–" : duration(lagMs)), "number"],
-      ["Next record", nextRecord, "snippet"],
-    ], rows, placeOf), pager];
+    return [
+      table(
+        [
+          ["Partition", ({ topic, partition }) => link(["topics", topic], topic, faint(` · ${partition}`)), "name"],
+          [
+            "Held by",
+            (partition) => (holder(partition) ? memberName(holder(partition)) : faint("nobody")),
+            "text optional",
+          ],
+          ["Offset", ({ committedOffset }) => committedOffset ?? faint("none"), "number optional"],
+          ["Behind", ({ lag, error }) => (error ? "–" : count(lag)), "number optional"],
+          ["Lag", ({ lagMs, error }) => (error ? "–" : duration(lagMs)), "number"],
+          ["Next record", nextRecord, "snippet"],
+        ],
+        rows,
+        placeOf,
+      ),
+      pager,
+    ];
   }
 
   return () => {
@@ -159,10 +226,17 @@ export function groupPage(page, name) {
             ["Lag", duration(group.lagMs), h("span.toned", { class: tone }, words)],
             ["Records behind", count(group.lag), `in ${plural(group.partitions.length, "partition")}`],
             ["Members", count(group.members.length), group.assignor && `shared out by ${group.assignor}`],
-            ["Coordinator", `Broker ${group.summary.coordinator}`, `epoch ${group.epoch ?? 0}`]),
-          h("div.columns",
-            card("Lag over time", null, chart("Lag in seconds", historyOf(`lag ${name}`), { lagMs: "second" }, duration, 10000)),
-            card("Who holds what", stateBadge(group.summary), memberList(group.members))),
+            ["Coordinator", `Broker ${group.summary.coordinator}`, `epoch ${group.epoch ?? 0}`],
+          ),
+          h(
+            "div.columns",
+            card(
+              "Lag over time",
+              null,
+              chart("Lag in seconds", historyOf(`lag ${name}`), { lagMs: "second" }, duration, 10000),
+            ),
+            card("Who holds what", stateBadge(group.summary), memberList(group.members)),
+          ),
           card("Partitions", null, partitionTable(group)),
         ];
       }),
@@ -173,11 +247,29 @@ export function groupPage(page, name) {
 
 function memberList(members) {
   if (members.length === 0) return empty("Nobody reads now", "The group goes on at its offsets when a member joins.");
-  const listed = (shares = []) => shares.map(({ topic, partitions = [] }) => `${topic}:${ranges(partitions)}`).join("  ") || "nothing";
-  return h("ul.settings.bounded", members.map((member) => h("li", { key: member.memberId },
-    h("div.row", h("strong", { title: member.memberId }, memberName(member)), h("span.small.faint.end", member.host)),
-    h("div", h("code", listed(member.assigned)),
-      member.target && listed(member.target) !== listed(member.assigned) && faint(" → ", h("code", listed(member.target)))))));
+  const listed = (shares = []) =>
+    shares.map(({ topic, partitions = [] }) => `${topic}:${ranges(partitions)}`).join("  ") || "nothing";
+  return h(
+    "ul.settings.bounded",
+    members.map((member) =>
+      h(
+        "li",
+        { key: member.memberId },
+        h(
+          "div.row",
+          h("strong", { title: member.memberId }, memberName(member)),
+          h("span.small.faint.end", member.host),
+        ),
+        h(
+          "div",
+          h("code", listed(member.assigned)),
+          member.target &&
+            listed(member.target) !== listed(member.assigned) &&
+            faint(" → ", h("code", listed(member.target))),
+        ),
+      ),
+    ),
+  );
 }
 
 function deleteGroup(page, { name, members, partitions }) {
@@ -186,9 +278,15 @@ function deleteGroup(page, { name, members, partitions }) {
     action: "Delete group",
     isDangerous: true,
     command: () => command("group delete", [name]),
-    preview: () => (members.length > 0
-      ? { isIncomplete: true, text: h("p", `The group has ${plural(members.length, "member")}. Stop them first.`) }
-      : { text: h("p", `Forgets how far the group has read in ${plural(partitions.length, "partition")}. The records stay.`) }),
+    preview: () =>
+      members.length > 0
+        ? { isIncomplete: true, text: h("p", `The group has ${plural(members.length, "member")}. Stop them first.`) }
+        : {
+            text: h(
+              "p",
+              `Forgets how far the group has read in ${plural(partitions.length, "partition")}. The records stay.`,
+            ),
+          },
     async perform() {
       await change("Groups/DeleteGroup", { group: name });
       page.go(["groups"]);

@@ -14,9 +14,19 @@ export function homePage(page) {
 
   return () => {
     if (health.error?.isDenied) {
-      return [verdict(health), h("section.card", empty("Other pages show what you may see",
-        [link(["topics"], "Topics"), " and ", link(["groups"], "Groups"), " list those that you have a right to."])),
-      commands(command("cluster health"))];
+      return [
+        verdict(health),
+        h(
+          "section.card",
+          empty("Other pages show what you may see", [
+            link(["topics"], "Topics"),
+            " and ",
+            link(["groups"], "Groups"),
+            " list those that you have a right to.",
+          ]),
+        ),
+        commands(command("cluster health")),
+      ];
     }
     const now = traffic.error ? undefined : traffic.value;
     return [
@@ -25,15 +35,37 @@ export function homePage(page) {
         ["Written", now && rate(now.written), "by producers"],
         ["Read", now && rate(now.read), "by consumers"],
         ["Requests", now && `${count(now.requests)}/s`, "to write and to read"],
-        ["Stored", now && bytes(now.stored), "with all replicas"]),
-      h("div.columns",
-        h("div.stack",
-          card("Traffic", h("div.row", h("span.legend.accent", "Written"), h("span.legend.second", "Read")),
-            when(traffic, () => chart("Bytes written and read in a second", historyOf("traffic"),
-              { read: "second", written: "accent" }, rate, 1000))),
-          card("Busiest partitions", link(["topics"], "All topics"),
-            when(traffic, ({ partitions }) => busiest(page, partitions, health.value)))),
-        card("What changed", null, when(timeline, (found) => changeList(page, found)))),
+        ["Stored", now && bytes(now.stored), "with all replicas"],
+      ),
+      h(
+        "div.columns",
+        h(
+          "div.stack",
+          card(
+            "Traffic",
+            h("div.row", h("span.legend.accent", "Written"), h("span.legend.second", "Read")),
+            when(traffic, () =>
+              chart(
+                "Bytes written and read in a second",
+                historyOf("traffic"),
+                { read: "second", written: "accent" },
+                rate,
+                1000,
+              ),
+            ),
+          ),
+          card(
+            "Busiest partitions",
+            link(["topics"], "All topics"),
+            when(traffic, ({ partitions }) => busiest(page, partitions, health.value)),
+          ),
+        ),
+        card(
+          "What changed",
+          null,
+          when(timeline, (found) => changeList(page, found)),
+        ),
+      ),
       commands(command("cluster health"), command("cluster", [], { balance: true }), command("cluster changes")),
     ];
   };
@@ -43,11 +75,14 @@ async function loadTraffic(page) {
   const { brokers = [], partitions = [] } = await page.call("Admin/DescribeLoad", { partitions: 12 });
   const rates = { written: sum(brokers, (broker) => broker.bytesIn), read: sum(brokers, (broker) => broker.bytesOut) };
   // Rates are averages of the last minute, so the first one stands for that minute.
-  if (!historyOf("traffic").some(({ time }) => time > Date.now() - 60000)) remember("traffic", rates, Date.now() - 60000);
+  if (!historyOf("traffic").some(({ time }) => time > Date.now() - 60000))
+    remember("traffic", rates, Date.now() - 60000);
   remember("traffic", rates);
   return {
-    ...rates, partitions,
-    requests: sum(brokers, (broker) => broker.requests), stored: sum(brokers, (broker) => broker.bytes),
+    ...rates,
+    partitions,
+    requests: sum(brokers, (broker) => broker.requests),
+    stored: sum(brokers, (broker) => broker.bytes),
   };
 }
 
@@ -78,38 +113,68 @@ function verdict({ value, error }) {
     if (value.healthy) tone = value.underReplicated > 0 ? "warn" : "good";
     else tone = value.offline > 0 || value.underMinIsr > 0 ? "bad" : "warn";
   }
-  return h("header.verdict", { class: headline.length > 36 ? `${tone} long` : tone, "aria-live": "polite" },
+  return h(
+    "header.verdict",
+    { class: headline.length > 36 ? `${tone} long` : tone, "aria-live": "polite" },
     h("svg", { viewBox: "0 0 24 24", "aria-hidden": "true" }, h("path", { d: signs[tone] })),
-    h("div", h("h1", prose(capitalized(headline))), h("p", prose(capitalized(rest)))));
+    h("div", h("h1", prose(capitalized(headline))), h("p", prose(capitalized(rest)))),
+  );
 }
 
 function busiest(page, partitions, health) {
   const traffic = (partition) => number(partition.bytesIn) + number(partition.bytesOut);
-  const busy = partitions.filter((partition) => traffic(partition) > 0 && !partition.topic.startsWith("__")).slice(0, 6);
+  const busy = partitions
+    .filter((partition) => traffic(partition) > 0 && !partition.topic.startsWith("__"))
+    .slice(0, 6);
   if (health?.topics === 0) {
-    return empty("No topics yet", "A topic holds records in the order in which they were written.",
-      button("Create the first topic", () => createTopic(page), "primary"));
+    return empty(
+      "No topics yet",
+      "A topic holds records in the order in which they were written.",
+      button("Create the first topic", () => createTopic(page), "primary"),
+    );
   }
   if (busy.length === 0) return empty("All quiet", "Nothing was written or read in the last minute.");
   const top = largest(busy, traffic);
-  return table([
-    ["Partition", ({ topic, partition }) => link(["topics", topic], topic, h("span.faint", ` · ${partition}`)), "name"],
-    ["Traffic", (partition) => meter("Compared to the busiest", traffic(partition) / top), "wide optional"],
-    ["Written", (partition) => rate(partition.bytesIn), "number"],
-    ["Read", (partition) => rate(partition.bytesOut), "number"],
-  ], busy, ({ topic, partition }) => `${topic}/${partition}`);
+  return table(
+    [
+      [
+        "Partition",
+        ({ topic, partition }) => link(["topics", topic], topic, h("span.faint", ` · ${partition}`)),
+        "name",
+      ],
+      ["Traffic", (partition) => meter("Compared to the busiest", traffic(partition) / top), "wide optional"],
+      ["Written", (partition) => rate(partition.bytesIn), "number"],
+      ["Read", (partition) => rate(partition.bytesOut), "number"],
+    ],
+    busy,
+    ({ topic, partition }) => `${topic}/${partition}`,
+  );
 }
 
 function changeList(page, { changes, wanted, hasOlder }) {
-  if (changes.length === 0 && !hasOlder) return empty("Nothing yet", "Elections, configs, brokers and disks show up here.");
+  if (changes.length === 0 && !hasOlder)
+    return empty("Nothing yet", "Elections, configs, brokers and disks show up here.");
   return [
-    h("ol.timeline", changes.map((change) => {
-      const about = change.topic ? ["topics", change.topic] : change.kind === "access" ? ["access"] : change.node !== undefined && ["nodes"];
-      return h("li", { key: change.offset, class: change.isTrouble ? "bad" : "plain" },
-        h("div", about ? h("a", { href: address(about) }, prose(change.sentence)) : prose(change.sentence)),
-        h("time.small.faint", { datetime: instant(change.timestamp), title: `Offset ${change.offset} of the metadata log` },
-          `${clock(change.timestamp)} · ${ago(change.timestamp)}`));
-    })),
+    h(
+      "ol.timeline",
+      changes.map((change) => {
+        const about = change.topic
+          ? ["topics", change.topic]
+          : change.kind === "access"
+            ? ["access"]
+            : change.node !== undefined && ["nodes"];
+        return h(
+          "li",
+          { key: change.offset, class: change.isTrouble ? "bad" : "plain" },
+          h("div", about ? h("a", { href: address(about) }, prose(change.sentence)) : prose(change.sentence)),
+          h(
+            "time.small.faint",
+            { datetime: instant(change.timestamp), title: `Offset ${change.offset} of the metadata log` },
+            `${clock(change.timestamp)} · ${ago(change.timestamp)}`,
+          ),
+        );
+      }),
+    ),
     hasOlder && button("Show older", () => page.setQuery({ changes: wanted + 25 }), "small"),
   ];
 }

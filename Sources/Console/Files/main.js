@@ -133,7 +133,8 @@ function signInPage(page) {
   return () => h("section.card.sign-in", form());
 }
 
-const missingPage = () => () => empty("There is no such page", "The address may have been cut off.", link([], "Go to Home"));
+const missingPage = () => () =>
+  empty("There is no such page", "The address may have been cut off.", link([], "Go to Home"));
 
 function readAddress() {
   const [, path, query] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/);
@@ -198,11 +199,19 @@ function drawConnection() {
   const others = session.brokers.filter(({ host, port }) => `${host}:${port}` !== location.host).slice(0, 6);
   const consoleOf = ({ host, port }) =>
     `${location.protocol}//${host.includes(":") ? `[${host}]` : host}:${port}/console/${location.hash}`;
-  return note("bad",
+  return note(
+    "bad",
     h("strong", `The broker at ${location.host} has not answered since ${clock(session.silentSince)}`),
-    h("p", "What you see is what it last said. The console keeps trying.",
-      others.length > 0 && [" Or open this page at ", others.map((broker, index) =>
-        [index > 0 && ", ", h("a", { href: consoleOf(broker) }, `broker ${broker.id}`)]), "."]));
+    h(
+      "p",
+      "What you see is what it last said. The console keeps trying.",
+      others.length > 0 && [
+        " Or open this page at ",
+        others.map((broker, index) => [index > 0 && ", ", h("a", { href: consoleOf(broker) }, `broker ${broker.id}`)]),
+        ".",
+      ],
+    ),
+  );
 }
 
 function drawFrame() {

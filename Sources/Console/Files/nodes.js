@@ -12,13 +12,23 @@ export function nodesPage(page) {
   const own = page.poll(() => page.call("Admin/DescribeNode"));
   const load = page.poll(() => page.call("Admin/DescribeLoad"), 5000);
   const quorum = page.poll(() => page.call("Quorum/DescribeQuorum", {}, { timeout: 4000 }));
-  const healthOf = (id, role) => (health.error ? undefined : health.value?.find((node) => node.id === id && node.role === role));
+  const healthOf = (id, role) =>
+    health.error ? undefined : health.value?.find((node) => node.id === id && node.role === role);
 
   return () => [
     heading("Nodes", { below: load.value?.balancing ?? "\u00a0" }),
     when(own, ({ brokers = [], quorum: view }) => [
-      h("div.stack", brokers.map((broker) =>
-        brokerCard(page, broker, healthOf(broker.id, "broker"), load.value?.brokers?.find(({ id }) => id === broker.id)))),
+      h(
+        "div.stack",
+        brokers.map((broker) =>
+          brokerCard(
+            page,
+            broker,
+            healthOf(broker.id, "broker"),
+            load.value?.brokers?.find(({ id }) => id === broker.id),
+          ),
+        ),
+      ),
       controllerCard(quorum, view, brokers, healthOf),
     ]),
     commands(command("cluster"), command("cluster", [], { balance: true }), command("quorum replication")),
@@ -35,33 +45,63 @@ function diskView({ path, error, totalBytes, freeBytes, fullInSeconds }) {
   if (error) return note("bad", h("p", h("code", path), ` has failed: ${error}`));
   const share = totalBytes ? 1 - freeBytes / totalBytes : 0;
   const tone = share > 0.95 || fullInSeconds < 3600 ? "bad" : share > 0.85 || fullInSeconds < 86400 ? "warn" : "accent";
-  return h("div.disk", { key: path },
+  return h(
+    "div.disk",
+    { key: path },
     h("code.faint", { title: path }, path),
     meter(`How full ${path} is`, share, tone),
-    h("div.row.small",
+    h(
+      "div.row.small",
       h("span", totalBytes ? `${bytes(freeBytes)} free of ${bytes(totalBytes)}` : "Not measured yet"),
-      h("span.end", { class: tone === "accent" ? "faint" : `toned ${tone}` },
-        fullInSeconds === undefined ? "no sign of filling up" : `full in ${duration(1000 * fullInSeconds)}`)));
+      h(
+        "span.end",
+        { class: tone === "accent" ? "faint" : `toned ${tone}` },
+        fullInSeconds === undefined ? "no sign of filling up" : `full in ${duration(1000 * fullInSeconds)}`,
+      ),
+    ),
+  );
 }
 
 function brokerCard(page, broker, node, load) {
   const isDown = broker.fenced || node?.reachable === false;
-  const state = node?.reachable === false ? badge("bad", "down") : broker.fenced ? badge("bad", "fenced") : badge("good", "serving");
+  const state =
+    node?.reachable === false
+      ? badge("bad", "down")
+      : broker.fenced
+        ? badge("bad", "fenced")
+        : badge("good", "serving");
   const known = (format, value) => (isDown || load?.heardMs === undefined ? "–" : format(value));
   const details = [`${broker.host}:${broker.port}`, broker.rack && `rack ${broker.rack}`, node?.version];
-  return h("section.card.broker", { key: broker.id, "aria-label": `Broker ${broker.id}` },
-    h("div",
-      h("div.row", h("h2", `Broker ${broker.id}`), state,
-        broker.cordoned && badge("warn", broker.replicas ? "cordoned" : "cordoned and empty")),
-      h("p.small.faint", details.filter(Boolean).join(" · "))),
-    facts(["Leads", count(broker.leaders)], ["Replicas", count(broker.replicas)],
-      ["Stored", known(bytes, load?.bytes)], ["Written", known(rate, load?.bytesIn)]),
+  return h(
+    "section.card.broker",
+    { key: broker.id, "aria-label": `Broker ${broker.id}` },
+    h(
+      "div",
+      h(
+        "div.row",
+        h("h2", `Broker ${broker.id}`),
+        state,
+        broker.cordoned && badge("warn", broker.replicas ? "cordoned" : "cordoned and empty"),
+      ),
+      h("p.small.faint", details.filter(Boolean).join(" · ")),
+    ),
+    facts(
+      ["Leads", count(broker.leaders)],
+      ["Replicas", count(broker.replicas)],
+      ["Stored", known(bytes, load?.bytes)],
+      ["Written", known(rate, load?.bytesIn)],
+    ),
     h("div.stack", node?.disks?.map(diskView)),
     node?.problems?.map((text) => note("warn", h("p", prose(capitalized(text))))),
-    h("footer.row",
-      isDown ? h("p", "Start it again. If it will not come back, drain it.") : h("p", "Safe to stop? ", safeToStop(node)),
+    h(
+      "footer.row",
+      isDown
+        ? h("p", "Start it again. If it will not come back, drain it.")
+        : h("p", "Safe to stop? ", safeToStop(node)),
       button(broker.cordoned ? "Uncordon" : "Cordon", () => cordon(page, broker), "small"),
-      button("Drain", () => drain(page, broker), "small")));
+      button("Drain", () => drain(page, broker), "small"),
+    ),
+  );
 }
 
 function controllerCard(source, view, brokers, healthOf) {
@@ -75,24 +115,41 @@ function controllerCard(source, view, brokers, healthOf) {
     if (controller.id === quorum?.leaderId) return badge("accent", "leader");
     return badge("plain", observers.includes(controller) ? "observer" : quorum ? "follower" : "voter");
   }
-  const summary = quorum ? `Epoch ${quorum.leaderEpoch} · committed up to ${count(quorum.highWatermark)}` : `Last known epoch ${view?.leaderEpoch ?? 0}`;
-  return card("Controllers", h("span.small.faint", summary),
+  const summary = quorum
+    ? `Epoch ${quorum.leaderEpoch} · committed up to ${count(quorum.highWatermark)}`
+    : `Last known epoch ${view?.leaderEpoch ?? 0}`;
+  return card(
+    "Controllers",
+    h("span.small.faint", summary),
     source.error?.status > 0 && h("div.above", note("bad", h("p", prose(capitalized(source.error.message))))),
-    rows.flatMap((row) => (nodeOf(row)?.problems ?? []).map((text) => h("div.above", note("warn", h("p", `Controller ${row.id}: `, prose(text)))))),
-    table([
-      ["Id", ({ id }) => h("strong", id)],
-      ["Role", role],
-      ["Address", ({ host, port }) => host && `${host}:${port}`, "optional"],
-      ["Log end", ({ logEndOffset }) => (logEndOffset >= 0 ? count(logEndOffset) : "–"), "number optional"],
-      ["Lag", ({ lag }) => (lag === undefined ? "–" : count(lag)), "number"],
-      ["Caught up", ({ lastCaughtUpTimestamp: time }) => (time ? ago(time) : "–"), "number optional"],
-      ["Safe to stop?", (row) => (nodeOf(row)?.reachable === false ? "–" : safeToStop(nodeOf(row))), "text"],
-    ], rows, ({ id, directoryId }) => `${id}/${directoryId}`));
+    rows.flatMap((row) =>
+      (nodeOf(row)?.problems ?? []).map((text) =>
+        h("div.above", note("warn", h("p", `Controller ${row.id}: `, prose(text)))),
+      ),
+    ),
+    table(
+      [
+        ["Id", ({ id }) => h("strong", id)],
+        ["Role", role],
+        ["Address", ({ host, port }) => host && `${host}:${port}`, "optional"],
+        ["Log end", ({ logEndOffset }) => (logEndOffset >= 0 ? count(logEndOffset) : "–"), "number optional"],
+        ["Lag", ({ lag }) => (lag === undefined ? "–" : count(lag)), "number"],
+        ["Caught up", ({ lastCaughtUpTimestamp: time }) => (time ? ago(time) : "–"), "number optional"],
+        ["Safe to stop?", (row) => (nodeOf(row)?.reachable === false ? "–" : safeToStop(nodeOf(row))), "text"],
+      ],
+      rows,
+      ({ id, directoryId }) => `${id}/${directoryId}`,
+    ),
+  );
 }
 
 function setCordon(id, isCordoned) {
   const changes = [{ name: "cordoned.log.dirs", ...(isCordoned ? { value: "*" } : { operation: "DELETE" }) }];
-  return change("Admin/AlterConfigs", { resourceType: "CONFIG_RESOURCE_TYPE_BROKER", resourceName: String(id), changes });
+  return change("Admin/AlterConfigs", {
+    resourceType: "CONFIG_RESOURCE_TYPE_BROKER",
+    resourceName: String(id),
+    changes,
+  });
 }
 
 function cordon(page, { id, cordoned, replicas }) {
@@ -101,8 +158,14 @@ function cordon(page, { id, cordoned, replicas }) {
     title: `${verb} broker ${id}`,
     action: `${verb} broker`,
     command: () => command(`cluster ${verb.toLowerCase()}`, [id]),
-    preview: () => ({ text: h("p", cordoned ? `Broker ${id} gets new replicas again.`
-      : `Broker ${id} gets no new replicas. It keeps its ${plural(replicas, "replica")}, and serves them.`) }),
+    preview: () => ({
+      text: h(
+        "p",
+        cordoned
+          ? `Broker ${id} gets new replicas again.`
+          : `Broker ${id} gets no new replicas. It keeps its ${plural(replicas, "replica")}, and serves them.`,
+      ),
+    }),
     async perform() {
       await setCordon(id, !cordoned);
       return `${verb}ed broker ${id}`;
@@ -111,7 +174,7 @@ function cordon(page, { id, cordoned, replicas }) {
 }
 
 function drain(page, { id }) {
-  const plan = async () => ({ moves: [], ...await page.call("Admin/PlanDrain", { brokers: [id] }) });
+  const plan = async () => ({ moves: [], ...(await page.call("Admin/PlanDrain", { brokers: [id] })) });
   askForChange(page, {
     title: `Drain broker ${id}`,
     action: "Drain broker",
@@ -120,23 +183,43 @@ function drain(page, { id }) {
     async preview() {
       const { moves, bytes: size } = await plan();
       if (moves.length === 0) return { text: h("p", `Broker ${id} has no replicas to move. It will be cordoned.`) };
-      return { text: [
-        h("p", `Cordons broker ${id}, and `, h("strong", `moves ${plural(moves.length, "partition")}`), ` to other brokers, which copy ${bytes(size)}.`),
-        h("p", "Clients go on meanwhile. The cluster does the rest by itself, also if this tab is closed."),
-        h("details.more", h("summary", moves.length > 200 ? "The first 200 moves" : "The moves"), table([
-          ["Partition", ({ topic, partition }) => `${topic} · ${partition}`, "text"],
-          ["From", ({ from }) => from?.join(", ")],
-          ["To", ({ replicas }) => replicas.join(", ")],
-          ["Size", (move) => bytes(move.bytes), "number"],
-        ], moves.slice(0, 200))),
-      ] };
+      return {
+        text: [
+          h(
+            "p",
+            `Cordons broker ${id}, and `,
+            h("strong", `moves ${plural(moves.length, "partition")}`),
+            ` to other brokers, which copy ${bytes(size)}.`,
+          ),
+          h("p", "Clients go on meanwhile. The cluster does the rest by itself, also if this tab is closed."),
+          h(
+            "details.more",
+            h("summary", moves.length > 200 ? "The first 200 moves" : "The moves"),
+            table(
+              [
+                ["Partition", ({ topic, partition }) => `${topic} · ${partition}`, "text"],
+                ["From", ({ from }) => from?.join(", ")],
+                ["To", ({ replicas }) => replicas.join(", ")],
+                ["Size", (move) => bytes(move.bytes), "number"],
+              ],
+              moves.slice(0, 200),
+            ),
+          ),
+        ],
+      };
     },
     async perform() {
       // The plan is made again after the cordon, as the broker may have got replicas since the preview.
       await setCordon(id, true);
-      const reassignments = (await plan()).moves.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }));
+      const reassignments = (await plan()).moves.map(({ topic, partition, replicas }) => ({
+        topic,
+        partition,
+        replicas,
+      }));
       for (let first = 0; first < reassignments.length; first += 500) {
-        checkResults(await change("Admin/AlterPartitionReassignments", { reassignments: reassignments.slice(first, first + 500) }));
+        checkResults(
+          await change("Admin/AlterPartitionReassignments", { reassignments: reassignments.slice(first, first + 500) }),
+        );
       }
       return `Draining broker ${id}. It is empty when it has no replicas left.`;
     },

@@ -5,31 +5,60 @@ import { askForChange } from "./dialogs.js";
 import { address, ago, byName, clock, count, duration, number, plural, sum } from "./format.js";
 import { snippet } from "./record.js";
 import {
-  button, card, commands, empty, facts, faint, field, figures, h, heading, link, matchesFilter, paged, table, when,
+  button,
+  card,
+  commands,
+  empty,
+  facts,
+  faint,
+  field,
+  figures,
+  h,
+  heading,
+  link,
+  matchesFilter,
+  paged,
+  table,
+  when,
 } from "./view.js";
 
 export function queueTable(page, queues) {
-  if (queues.length === 0) return empty("No queues yet", "The workers of a queue take single records, and acknowledge each.");
+  if (queues.length === 0)
+    return empty("No queues yet", "The workers of a queue take single records, and acknowledge each.");
   const found = queues.filter(({ group }) => matchesFilter(page, group)).sort((a, b) => byName(a.group, b.group));
   if (found.length === 0) return empty("No queue has such a name");
   const { rows, pager } = paged(page, found, "queues");
-  return [table([
-    ["Queue", ({ group }) => link(["queues", group], group), "name"],
-    ["Dead letters go to", ({ settings }) => deadLetterLink(settings), "text"],
-    ["Workers", ({ workers }) => count(workers?.length), "number"],
-  ], rows, ({ group }) => group), pager];
+  return [
+    table(
+      [
+        ["Queue", ({ group }) => link(["queues", group], group), "name"],
+        ["Dead letters go to", ({ settings }) => deadLetterLink(settings), "text"],
+        ["Workers", ({ workers }) => count(workers?.length), "number"],
+      ],
+      rows,
+      ({ group }) => group,
+    ),
+    pager,
+  ];
 }
 
-const deadLetterLink = ({ deadLetterTopic: topic } = {}) => (topic ? link(["records", topic], topic) : faint("nowhere"));
+const deadLetterLink = ({ deadLetterTopic: topic } = {}) =>
+  topic ? link(["records", topic], topic) : faint("nowhere");
 
 /** The queue, and for each partition how many of its records nobody has looked at yet. */
 async function describeQueue(page, group) {
   const { partitions = [], workers = [], settings = {} } = await page.call("Queues/Describe", { group });
   await inParallel(partitions, async (state) => {
-    const request = { topic: state.topic, partition: state.partition, latest: true, isolation: "ISOLATION_READ_COMMITTED" };
+    const request = {
+      topic: state.topic,
+      partition: state.partition,
+      latest: true,
+      isolation: "ISOLATION_READ_COMMITTED",
+    };
     const end = await page.call("Broker/ListOffsets", request).catch(() => undefined);
     state.heldCount = sum(state.held ?? [], (held) => held.count);
-    if (end) state.waiting = Math.max(0, end.offset - number(state.nextOffset)) + number(state.unfinished) - state.heldCount;
+    if (end)
+      state.waiting = Math.max(0, end.offset - number(state.nextOffset)) + number(state.unfinished) - state.heldCount;
   });
   return { group, partitions, workers, settings };
 }
@@ -40,23 +69,39 @@ const cursorGroup = (group) => `${group}.redeliver`;
 /** The dead letters that were not delivered again yet, at most `maxHits` of each partition, and where reading ended. */
 async function readDeadLetters(page, group, topic, maxHits) {
   const { partitions } = await describeTopic(page.call, topic);
-  const { offsets = [] } = await page.call("Groups/FetchOffsets", { group: cursorGroup(group) })
+  const { offsets = [] } = await page
+    .call("Groups/FetchOffsets", { group: cursorGroup(group) })
     .catch((error) => (error.isMissing ? {} : Promise.reject(error)));
   const parts = await inParallel(partitions, async ({ partition }) => {
     const fromOffset = offsets.find((found) => found.topic === topic && found.partition === partition)?.offset;
-    const { hits = [], nextOffset, endOffset } = await page.call("Broker/Search", {
-      topic, partition, fromOffset, maxHits, headerName: "dead-letter-group", headerValue: { text: group }, maxHitBytes: 16384,
+    const {
+      hits = [],
+      nextOffset,
+      endOffset,
+    } = await page.call("Broker/Search", {
+      topic,
+      partition,
+      fromOffset,
+      maxHits,
+      headerName: "dead-letter-group",
+      headerValue: { text: group },
+      maxHitBytes: 16384,
     });
     const letters = hits.map(({ record }) => {
       const fact = (name) => record.headers?.findLast((header) => header.name === `dead-letter-${name}`)?.value?.text;
       const origin = { topic: fact("topic"), partition: number(fact("partition")), offset: fact("offset") };
       return { partition, record, origin, reason: fact("reason"), deliveries: fact("deliveries") };
     });
-    return { letters, hasMore: nextOffset !== undefined, cursor: { topic, partition, offset: nextOffset ?? endOffset } };
+    return {
+      letters,
+      hasMore: nextOffset !== undefined,
+      cursor: { topic, partition, offset: nextOffset ?? endOffset },
+    };
   });
   return {
     letters: parts.flatMap((part) => part.letters).sort((a, b) => a.record.timestamp - b.record.timestamp),
-    hasMore: parts.some((part) => part.hasMore), cursors: parts.map((part) => part.cursor),
+    hasMore: parts.some((part) => part.hasMore),
+    cursors: parts.map((part) => part.cursor),
   };
 }
 
@@ -64,7 +109,7 @@ export function queuePage(page, group) {
   const source = page.poll(() => describeQueue(page, group), 2000);
   const dead = page.poll(async () => {
     const topic = (await page.call("Queues/Describe", { group })).settings?.deadLetterTopic;
-    return topic ? { topic, ...await readDeadLetters(page, group, topic, 25) } : {};
+    return topic ? { topic, ...(await readDeadLetters(page, group, topic, 25)) } : {};
   }, 5000);
 
   function draw({ partitions, workers, settings }) {
@@ -75,15 +120,30 @@ export function queuePage(page, group) {
         ["Waiting", isKnown ? total("waiting") : undefined, `${total("delayed")} of them for their time`],
         ["Held", total("heldCount"), `by ${plural(workers.length, "worker")}`],
         ["Given up", total("givenUp"), "rejected, or tried too often"],
-        ["Missed", total("missed"), "deleted before they were done"]),
+        ["Missed", total("missed"), "deleted before they were done"],
+      ),
       card("Held by workers", null, heldTable(page, partitions)),
-      card("Dead letters", dead.value?.letters?.length > 0 && button("Deliver again", () => redeliver(page, group, dead.value.topic), "small"),
-        when(dead, (found) => deadLetterTable(page, found))),
-      h("div.columns",
+      card(
+        "Dead letters",
+        dead.value?.letters?.length > 0 &&
+          button("Deliver again", () => redeliver(page, group, dead.value.topic), "small"),
+        when(dead, (found) => deadLetterTable(page, found)),
+      ),
+      h(
+        "div.columns",
         card("Partitions", null, partitionTable(page, partitions)),
-        card("Settings", button("Configure", () => configure(page, group, settings), "small"), facts(
-          ["Lock", duration(settings.lockMs)], ["Deliveries", `${settings.maxDeliveries} at most`], ["Back-off", duration(settings.backoffMs)],
-          ["Order", settings.orderByKey ? "by key" : "any"], ["Dead letters", deadLetterLink(settings)]))),
+        card(
+          "Settings",
+          button("Configure", () => configure(page, group, settings), "small"),
+          facts(
+            ["Lock", duration(settings.lockMs)],
+            ["Deliveries", `${settings.maxDeliveries} at most`],
+            ["Back-off", duration(settings.backoffMs)],
+            ["Order", settings.orderByKey ? "by key" : "any"],
+            ["Dead letters", deadLetterLink(settings)],
+          ),
+        ),
+      ),
     ];
   }
 
@@ -94,59 +154,109 @@ export function queuePage(page, group) {
   ];
 }
 
-const recordLink = ({ topic, partition, offset }) => link(["records", topic, partition, offset], topic, faint(` · ${partition}:${offset}`));
+const recordLink = ({ topic, partition, offset }) =>
+  link(["records", topic, partition, offset], topic, faint(` · ${partition}:${offset}`));
 
 function heldTable(page, partitions) {
-  const all = partitions.flatMap(({ topic, partition, held = [] }) => held.map((run) => ({ topic, partition, ...run })));
+  const all = partitions.flatMap(({ topic, partition, held = [] }) =>
+    held.map((run) => ({ topic, partition, ...run })),
+  );
   if (all.length === 0) return h("p.faint", "No worker holds a record now.");
-  const { rows, pager } = paged(page, all.sort((a, b) => a.since - b.since), "held", 10);
-  return [table([
-    ["Record", (held) => [recordLink(held), held.count > 1 && faint(` and ${count(held.count - 1)} more`)], "name"],
-    ["Worker", ({ worker }) => worker, "text"],
-    ["Delivery", ({ deliveryCount }) => deliveryCount, "number optional"],
-    ["Taken", ({ since }) => ago(since), "number"],
-  ], rows, ({ topic, partition, offset }) => `${topic}/${partition}/${offset}`), pager];
+  const { rows, pager } = paged(
+    page,
+    all.sort((a, b) => a.since - b.since),
+    "held",
+    10,
+  );
+  return [
+    table(
+      [
+        ["Record", (held) => [recordLink(held), held.count > 1 && faint(` and ${count(held.count - 1)} more`)], "name"],
+        ["Worker", ({ worker }) => worker, "text"],
+        ["Delivery", ({ deliveryCount }) => deliveryCount, "number optional"],
+        ["Taken", ({ since }) => ago(since), "number"],
+      ],
+      rows,
+      ({ topic, partition, offset }) => `${topic}/${partition}/${offset}`,
+    ),
+    pager,
+  ];
 }
 
 function deadLetterTable(page, { topic, letters, hasMore }) {
   if (!topic) return h("p.faint", "This queue has no dead-letter topic, so it keeps no copy of what it gives up.");
   if (letters.length === 0) return h("p.faint", "No dead letter waits to be delivered again.");
   const { rows, pager } = paged(page, letters, "dead", 10);
-  return [table([
-    ["Record", ({ origin }) => (origin.topic ? recordLink(origin) : faint("unknown")), "name"],
-    ["Reason", ({ reason }) => reason?.slice(0, 200), "text"],
-    ["Value", ({ partition, record }) => link(["records", topic, partition, record.offset], h("span.mono", snippet(record.value))), "snippet optional"],
-    ["Deliveries", ({ deliveries }) => deliveries, "number optional"],
-    ["Given up", ({ record }) => clock(record.timestamp), "number"],
-  ], rows, ({ partition, record }) => `${partition}/${record.offset}`), pager,
-  hasMore && h("p.small.faint.pager", "These are the oldest. ",
-    h("a", { href: address(["records", topic], { header: `dead-letter-group=${page.path[1]}` }) }, "Search for all of them."))];
+  return [
+    table(
+      [
+        ["Record", ({ origin }) => (origin.topic ? recordLink(origin) : faint("unknown")), "name"],
+        ["Reason", ({ reason }) => reason?.slice(0, 200), "text"],
+        [
+          "Value",
+          ({ partition, record }) =>
+            link(["records", topic, partition, record.offset], h("span.mono", snippet(record.value))),
+          "snippet optional",
+        ],
+        ["Deliveries", ({ deliveries }) => deliveries, "number optional"],
+        ["Given up", ({ record }) => clock(record.timestamp), "number"],
+      ],
+      rows,
+      ({ partition, record }) => `${partition}/${record.offset}`,
+    ),
+    pager,
+    hasMore &&
+      h(
+        "p.small.faint.pager",
+        "These are the oldest. ",
+        h(
+          "a",
+          { href: address(["records", topic], { header: `dead-letter-group=${page.path[1]}` }) },
+          "Search for all of them.",
+        ),
+      ),
+  ];
 }
 
 function partitionTable(page, partitions) {
   if (partitions.length === 0) return h("p.faint", "No worker has asked for records yet.");
   const { rows, pager } = paged(page, partitions, "page", 24);
-  return [table([
-    ["Partition", ({ topic, partition }) => link(["topics", topic], topic, faint(` · ${partition}`)), "name"],
-    ["Done below", ({ startOffset }) => startOffset, "number optional"],
-    ["Waiting", ({ waiting }) => (waiting === undefined ? "–" : count(waiting)), "number"],
-    ["Held", ({ heldCount }) => count(heldCount), "number"],
-    ["Given up", ({ givenUp }) => count(givenUp), "number"],
-  ], rows, ({ topic, partition }) => `${topic}/${partition}`), pager];
+  return [
+    table(
+      [
+        ["Partition", ({ topic, partition }) => link(["topics", topic], topic, faint(` · ${partition}`)), "name"],
+        ["Done below", ({ startOffset }) => startOffset, "number optional"],
+        ["Waiting", ({ waiting }) => (waiting === undefined ? "–" : count(waiting)), "number"],
+        ["Held", ({ heldCount }) => count(heldCount), "number"],
+        ["Given up", ({ givenUp }) => count(givenUp), "number"],
+      ],
+      rows,
+      ({ topic, partition }) => `${topic}/${partition}`,
+    ),
+    pager,
+  ];
 }
 
 /** The offsets of the letters' originals that their topics still have, as requests of Queues/Redeliver. */
 async function originalsOf(page, group, letters) {
   const origins = letters.map((letter) => letter.origin).filter(({ topic, offset }) => topic && /^\d+$/.test(offset));
   const byPartition = Map.groupBy(origins, ({ topic, partition }) => `${topic}/${partition}`);
-  return (await inParallel([...byPartition.values()], async (some) => {
-    const { topic, partition } = some[0];
-    const start = await page.call("Broker/ListOffsets", { topic, partition, earliest: true })
-      .then(({ offset }) => number(offset), (error) => (error.isMissing ? Infinity : Promise.reject(error)));
-    const offsets = [...new Set(some.map(({ offset }) => offset))].filter((offset) => offset >= start);
-    return Array.from({ length: Math.ceil(offsets.length / 1000) }, (_, index) =>
-      ({ group, topic, partition, offsets: offsets.slice(1000 * index, 1000 * (index + 1)) }));
-  })).flat();
+  return (
+    await inParallel([...byPartition.values()], async (some) => {
+      const { topic, partition } = some[0];
+      const start = await page.call("Broker/ListOffsets", { topic, partition, earliest: true }).then(
+        ({ offset }) => number(offset),
+        (error) => (error.isMissing ? Infinity : Promise.reject(error)),
+      );
+      const offsets = [...new Set(some.map(({ offset }) => offset))].filter((offset) => offset >= start);
+      return Array.from({ length: Math.ceil(offsets.length / 1000) }, (_, index) => ({
+        group,
+        topic,
+        partition,
+        offsets: offsets.slice(1000 * index, 1000 * (index + 1)),
+      }));
+    })
+  ).flat();
 }
 
 function redeliver(page, group, topic) {
@@ -158,15 +268,29 @@ function redeliver(page, group, topic) {
       const { letters, hasMore, cursors } = await readDeadLetters(page, group, topic, 1000);
       // The cursor must not pass a letter whose original could not be told, because its headers were cut off.
       if (letters.some(({ origin }) => !origin.topic || !origin.offset)) {
-        throw new Error("Some dead letters have more headers than the console reads. The command below deals with them.");
+        throw new Error(
+          "Some dead letters have more headers than the console reads. The command below deals with them.",
+        );
       }
       const requests = await originalsOf(page, group, letters);
       const total = sum(requests, ({ offsets }) => offsets.length);
-      return { requests, cursors, total, isIncomplete: letters.length === 0, text: [
-        h("p", "The workers of this queue get ", h("strong", plural(total, "record")), " again, as if for the first time."),
-        letters.length > total && h("p", `Left out, as deleted or named twice: ${plural(letters.length - total, "record")}.`),
-        hasMore && h("p", "More dead letters wait behind these."),
-      ] };
+      return {
+        requests,
+        cursors,
+        total,
+        isIncomplete: letters.length === 0,
+        text: [
+          h(
+            "p",
+            "The workers of this queue get ",
+            h("strong", plural(total, "record")),
+            " again, as if for the first time.",
+          ),
+          letters.length > total &&
+            h("p", `Left out, as deleted or named twice: ${plural(letters.length - total, "record")}.`),
+          hasMore && h("p", "More dead letters wait behind these."),
+        ],
+      };
     },
     async perform(_, { requests, cursors, total }) {
       for (const request of requests) await change("Queues/Redeliver", request);
@@ -179,31 +303,56 @@ function redeliver(page, group, topic) {
 function configure(page, group, settings) {
   const before = { lockMs: 0, maxDeliveries: 0, backoffMs: 0, deadLetterTopic: "", orderByKey: false, ...settings };
   /** The settings that differ from those in force. */
-  const changesOf = (values) => Object.fromEntries(Object.entries(values)
-    .map(([name, text]) => [name, name === "orderByKey" ? text === "true" : name === "deadLetterTopic" ? text.trim() : number(text)])
-    .filter(([name, value]) => value !== before[name]));
+  const changesOf = (values) =>
+    Object.fromEntries(
+      Object.entries(values)
+        .map(([name, text]) => [
+          name,
+          name === "orderByKey" ? text === "true" : name === "deadLetterTopic" ? text.trim() : number(text),
+        ])
+        .filter(([name, value]) => value !== before[name]),
+    );
   const sentences = {
     lockMs: (value) => `A worker has ${duration(value)} for a record.`,
     maxDeliveries: (value) => `A record is given up after delivery number ${value}.`,
     backoffMs: (value) => `A released record waits ${duration(value)}, and twice as long each further time.`,
-    deadLetterTopic: (value) => (value ? `What is given up is copied to ${value}.` : "No copy is kept of what is given up."),
-    orderByKey: (value) => (value ? "One record of a key is out at a time." : "Records are handed out whatever their keys are."),
+    deadLetterTopic: (value) =>
+      value ? `What is given up is copied to ${value}.` : "No copy is kept of what is given up.",
+    orderByKey: (value) =>
+      value ? "One record of a key is out at a time." : "Records are handed out whatever their keys are.",
   };
   const numeric = (label, name) => field(label, name, { type: "number", min: 0, value: before[name] });
   askForChange(page, {
     title: `Configure ${group}`,
     action: "Configure queue",
     fields: () => [
-      h("div.fields", numeric("Lock in ms", "lockMs"), numeric("Deliveries at most", "maxDeliveries"), numeric("Back-off in ms", "backoffMs")),
-      h("div.fields",
+      h(
+        "div.fields",
+        numeric("Lock in ms", "lockMs"),
+        numeric("Deliveries at most", "maxDeliveries"),
+        numeric("Back-off in ms", "backoffMs"),
+      ),
+      h(
+        "div.fields",
         field("Dead-letter topic", "deadLetterTopic", { value: before.deadLetterTopic, placeholder: "none" }),
-        field("Order", "orderByKey", { value: before.orderByKey, options: [["false", "Any"], ["true", "By key"]] })),
+        field("Order", "orderByKey", {
+          value: before.orderByKey,
+          options: [
+            ["false", "Any"],
+            ["true", "By key"],
+          ],
+        }),
+      ),
     ],
     command(values) {
       const { lockMs, maxDeliveries, backoffMs, deadLetterTopic, orderByKey } = changesOf(values);
       return command(deadLetterTopic === "" ? "group configure --dead-letter-topic ''" : "group configure", [group], {
-        "lock-ms": lockMs, "max-deliveries": maxDeliveries, "backoff-ms": backoffMs, "dead-letter-topic": deadLetterTopic,
-        "order-by-key": orderByKey === true, "no-order-by-key": orderByKey === false,
+        "lock-ms": lockMs,
+        "max-deliveries": maxDeliveries,
+        "backoff-ms": backoffMs,
+        "dead-letter-topic": deadLetterTopic,
+        "order-by-key": orderByKey === true,
+        "no-order-by-key": orderByKey === false,
       });
     },
     preview(values) {

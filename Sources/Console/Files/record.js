@@ -1,4 +1,4 @@
-// One record: decoded, as a call for curl, and on a page of its own. Also the dialog that writes one.
+// A record as a line of a list, decoded, as a call for curl, and on a page of its own. Also the dialog that writes one.
 
 import { change, checkResults, command, curl } from "./api.js";
 import { askForChange } from "./dialogs.js";
@@ -20,7 +20,13 @@ export function snippet(payload) {
 
 /** The record at an offset or the first one after it, as a hit of Broker/Search, if there is one. */
 export async function readRecord(page, topic, partition, offset, maxHitBytes) {
-  const { hits = [] } = await page.call("Broker/Search", { topic, partition, fromOffset: offset, maxHits: 1, maxHitBytes });
+  const { hits = [] } = await page.call("Broker/Search", {
+    topic,
+    partition,
+    fromOffset: offset,
+    maxHits: 1,
+    maxHitBytes,
+  });
   return hits[0];
 }
 
@@ -37,8 +43,8 @@ function indentedJSON(text) {
   let depth = 0;
   const newLine = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
   return tokens.map((token, index) => {
-    if (token === "{" || token === "[") return depth++, token + newLine();
-    if (token === "}" || token === "]") return depth--, newLine() + token;
+    if (token === "{" || token === "[") return (depth++, token + newLine());
+    if (token === "}" || token === "]") return (depth--, newLine() + token);
     if (token === ",") return token + newLine();
     if (token === ":") return ": ";
     if (tokens[index + 1] === ":") return h("span.toned.accent", token);
@@ -51,7 +57,12 @@ function hexDump(data) {
   for (let at = 0; at < Math.min(data.length, shownLimit / 16); at += 16) {
     const some = [...data.subarray(at, at + 16)];
     const characters = some.map((byte) => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
-    lines.push(`${hex(at, 4)}  ${some.map((byte) => hex(byte)).join(" ").padEnd(47)}  ${characters}`);
+    lines.push(
+      `${hex(at, 4)}  ${some
+        .map((byte) => hex(byte))
+        .join(" ")
+        .padEnd(47)}  ${characters}`,
+    );
   }
   return lines.join("\n") + (data.length > shownLimit / 16 ? "\n…" : "");
 }
@@ -81,23 +92,113 @@ function payloadView(title, payload, absent) {
 }
 
 /** All of a record. `isWhole` says that nothing of it was cut off, so that it can be written again. */
-export function recordView(topic, partition, record, isWhole) {
+function recordView(topic, partition, record, isWhole) {
   const { key, value, headers = [], offset, timestamp } = record;
   const place = address(["records", topic, partition, offset]);
-  return h("div.record.stack",
+  return h(
+    "div.record.stack",
     h("p.small.faint", h("a", { href: place }, `Partition ${partition}, offset ${offset}`), ` · ${instant(timestamp)}`),
-    !isWhole && note("plain", h("p", "This is only the beginning of a large record. ",
-      location.hash === place ? "The command below shows all of it." : h("a", { href: place }, "Open all of it."))),
+    !isWhole &&
+      note(
+        "plain",
+        h(
+          "p",
+          "This is only the beginning of a large record. ",
+          location.hash === place ? "The command below shows all of it." : h("a", { href: place }, "Open all of it."),
+        ),
+      ),
     payloadView("Key", key, "none"),
     payloadView("Value", value, "none, which deletes the key in a compacted topic"),
-    headers.length > 0 && h("section", h("h3", plural(headers.length, "header")), h("pre", { tabindex: 0 },
-      headers.slice(0, 500).map((header) => [h("span.toned.accent", header.name), ": ", header.value?.text ?? snippet(header.value), "\n"]))),
-    h("div.row",
-      copyButton("Copy as curl: read", () => curl("Broker/Search", {
-        topic, partition, fromOffset: offset, toOffset: String(BigInt(offset) + 1n), maxHitBytes: 1048576,
-      })),
-      isWhole && copyButton("Copy as curl: write again", () => curl("Broker/Produce", { topic, records: [{ key, value, headers }] })),
-      isWhole && value && copyButton(value.bytes ? "Copy value as base64" : "Copy value", () => value.bytes ?? value.text ?? "")));
+    headers.length > 0 &&
+      h(
+        "section",
+        h("h3", plural(headers.length, "header")),
+        h(
+          "pre",
+          { tabindex: 0 },
+          headers
+            .slice(0, 500)
+            .map((header) => [
+              h("span.toned.accent", header.name),
+              ": ",
+              header.value?.text ?? snippet(header.value),
+              "\n",
+            ]),
+        ),
+      ),
+    h(
+      "div.row",
+      copyButton("Copy as curl: read", () =>
+        curl("Broker/Search", {
+          topic,
+          partition,
+          fromOffset: offset,
+          toOffset: String(BigInt(offset) + 1n),
+          maxHitBytes: 1048576,
+        }),
+      ),
+      isWhole &&
+        copyButton("Copy as curl: write again", () =>
+          curl("Broker/Produce", { topic, records: [{ key, value, headers }] }),
+        ),
+      isWhole &&
+        value &&
+        copyButton(value.bytes ? "Copy value as base64" : "Copy value", () => value.bytes ?? value.text ?? ""),
+    ),
+  );
+}
+
+/** What tells a hit from all others of its topic. */
+export const placeOf = ({ partition, record }) => `${partition}:${record.offset}`;
+
+/** A payload in one line, in which the text that was searched for is marked and in sight. */
+function marked(payload, needle) {
+  const at = needle ? (payload?.text?.indexOf(needle) ?? -1) : -1;
+  if (at < 0) return snippet(payload);
+  const start = at > 50 ? at - 30 : 0;
+  const end = at + needle.length;
+  return [start > 0 && "…", payload.text.slice(start, at), h("mark", needle), payload.text.slice(end, end + 300)];
+}
+
+/** Records in lines that open. `opened` has the places of those that are open. */
+export function recordList(page, topic, hits, opened) {
+  const titles = ["Time", "Partition:offset", "Key", "Value"];
+  return h(
+    "div.records",
+    h(
+      "div.line",
+      { "aria-hidden": "true" },
+      titles.map((title) => h("span", title)),
+    ),
+    h(
+      "ol",
+      hits.map((hit) => {
+        const { partition, record, truncated } = hit;
+        const place = placeOf(hit);
+        function toggle({ target }) {
+          if (target.open) opened.add(place);
+          else opened.delete(place);
+          page.redraw();
+        }
+        return h(
+          "li",
+          { key: place },
+          h(
+            "details",
+            { ontoggle: toggle },
+            h(
+              "summary.line.mono",
+              faint(clock(record.timestamp, "millisecond")),
+              h("span.faint", { title: `Partition ${partition}, offset ${record.offset}` }, place),
+              h("span.toned.accent", marked(record.key, page.query.text)),
+              record.value ? h("span", marked(record.value, page.query.text)) : faint("no value"),
+            ),
+            opened.has(place) && recordView(topic, partition, record, !truncated),
+          ),
+        );
+      }),
+    ),
+  );
 }
 
 export function recordPage(page, topic, partitionText, offset) {
@@ -114,9 +215,21 @@ export function recordPage(page, topic, partitionText, offset) {
       above: [link(["records"], "Records"), faint(" / "), link(["records", topic], topic)],
       below: source.value?.view && `Written ${clock(source.value.record.timestamp, "millisecond")}`,
     }),
-    h("section.card", when(source, ({ view, record }) => view || empty("There is no record at this offset",
-      record ? "It was deleted or aborted, or the offset marks the end of a transaction." : "It has not been written, or not been committed.",
-      record && link(["records", topic, partition, record.offset], `The next one is at ${record.offset}`)))),
+    h(
+      "section.card",
+      when(
+        source,
+        ({ view, record }) =>
+          view ||
+          empty(
+            "There is no record at this offset",
+            record
+              ? "It was deleted or aborted, or the offset marks the end of a transaction."
+              : "It has not been written, or not been committed.",
+            record && link(["records", topic, partition, record.offset], `The next one is at ${record.offset}`),
+          ),
+      ),
+    ),
     commands(command("consume", [topic], { partition, offset, "max-messages": 1, format: "json" })),
   ];
 }
@@ -127,14 +240,21 @@ export function produceRecord(page, topic) {
     title: `Write a record to ${topic.name}`,
     action: "Write record",
     fields: () => [
-      h("div.fields",
+      h(
+        "div.fields",
         field("Key", "key", { id: "new-key", placeholder: "none" }),
-        field("Partition", "partition", { id: "new-partition", type: "number", min: 0, placeholder: "by the key" })),
+        field("Partition", "partition", { id: "new-partition", type: "number", min: 0, placeholder: "by the key" }),
+      ),
       field("Value", "value", { rows: 5 }),
       field("Headers", "headers", { rows: 2, placeholder: "name=value", hint: "One in each line." }),
     ],
-    command: ({ key, value = "", partition, headers }) => `printf '%s\\n' ${quoted(JSON.stringify({ value }))} | ${
-      command("produce", [topic.name], { input: "json", key, partition, header: headersOf(headers).map((pair) => pair.join("=")) })}`,
+    command: ({ key, value = "", partition, headers }) =>
+      `printf '%s\\n' ${quoted(JSON.stringify({ value }))} | ${command("produce", [topic.name], {
+        input: "json",
+        key,
+        partition,
+        header: headersOf(headers).map((pair) => pair.join("=")),
+      })}`,
     preview({ key, value, partition }) {
       const last = topic.partitions.length - 1;
       if (partition && !topic.partitions[partition]) throw new Error(`The topic has the partitions 0 to ${last}.`);
@@ -144,7 +264,8 @@ export function produceRecord(page, topic) {
     },
     async perform({ key, value, partition, headers }) {
       const record = {
-        key: key ? { text: key } : undefined, value: { text: value },
+        key: key ? { text: key } : undefined,
+        value: { text: value },
         headers: headersOf(headers).map(([name, text]) => ({ name, value: { text } })),
       };
       const request = { topic: topic.name, partition: partition ? number(partition) : undefined, records: [record] };

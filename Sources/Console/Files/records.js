@@ -3,12 +3,39 @@
 import { command, describeTopic, inParallel, width } from "./api.js";
 import { meter } from "./charts.js";
 import {
-  address, byName, bytes, clock, count, duration, instant, number, parseTime, plural, portableTime, ranges, splitPair, sum,
+  address,
+  byName,
+  bytes,
+  count,
+  duration,
+  instant,
+  number,
+  parseTime,
+  plural,
+  portableTime,
+  ranges,
+  splitPair,
+  sum,
 } from "./format.js";
-import { produceRecord, recordView, snippet } from "./record.js";
+import { placeOf, produceRecord, recordList } from "./record.js";
 import {
-  badge, button, card, commands, empty, faint, field, filterBox, h, heading, link, matchesFilter, note, paged, problem,
-  table, valuesOf, when,
+  badge,
+  button,
+  card,
+  commands,
+  empty,
+  field,
+  filterBox,
+  h,
+  heading,
+  link,
+  matchesFilter,
+  note,
+  paged,
+  problem,
+  table,
+  valuesOf,
+  when,
 } from "./view.js";
 
 /** So many records are in the tail, and after so many hits a search waits to be asked for more. */
@@ -17,19 +44,33 @@ const hitsAtOnce = 100;
 const conditions = ["text", "key", "header", "json", "from", "to"];
 
 export function chooseTopicPage(page) {
-  const topics = page.poll(async () => {
-    const { topics: all = [] } = await page.call("Broker/Metadata");
-    return all.filter((topic) => !topic.isInternal).sort((a, b) => byName(a.name, b.name));
-  }, (all) => (all.length > 500 ? 60000 : 5000));
+  const topics = page.poll(
+    async () => {
+      const { topics: all = [] } = await page.call("Broker/Metadata");
+      return all.filter((topic) => !topic.isInternal).sort((a, b) => byName(a.name, b.name));
+    },
+    (all) => (all.length > 500 ? 60000 : 5000),
+  );
 
   function list(all) {
-    if (all.length === 0) return empty("No topics yet", "Records are kept in topics.", link(["topics"], "Go to Topics"));
-    const { rows, pager } = paged(page, all.filter((topic) => matchesFilter(page, topic.name)));
+    if (all.length === 0)
+      return empty("No topics yet", "Records are kept in topics.", link(["topics"], "Go to Topics"));
+    const { rows, pager } = paged(
+      page,
+      all.filter((topic) => matchesFilter(page, topic.name)),
+    );
     if (rows.length === 0) return empty("No topic has such a name");
-    return [table([
-      ["Topic", ({ name }) => link(["records", name], name), "name"],
-      ["Partitions", ({ partitions }) => count(partitions?.length), "number"],
-    ], rows, ({ name }) => name), pager];
+    return [
+      table(
+        [
+          ["Topic", ({ name }) => link(["records", name], name), "name"],
+          ["Partitions", ({ partitions }) => count(partitions?.length), "number"],
+        ],
+        rows,
+        ({ name }) => name,
+      ),
+      pager,
+    ];
   }
 
   return () => [
@@ -64,7 +105,9 @@ function searchForm(page, isSearch) {
     page.go(page.path, { ...values, from: portableTime(values.from), to: portableTime(values.to) });
   }
   const box = (label, name, placeholder, more) => field(label, name, { value: query[name], placeholder, ...more });
-  return h("form.card.search", { role: "search", onsubmit: submit },
+  return h(
+    "form.card.search",
+    { role: "search", onsubmit: submit },
     box("Text", "text", "in the key or the value", { "data-shortcut": true }),
     box("Key", "key", "the whole key"),
     box("Header", "header", "name or name=value"),
@@ -72,8 +115,12 @@ function searchForm(page, isSearch) {
     box("From", "from", "-15m or 14:02"),
     box("Until", "to", "2026-12-19 18:30"),
     box("Partition", "partition", "all", { type: "number", min: 0 }),
-    h("div.row", h("button.primary", { id: "search" }, "Search"),
-      isSearch && button("Clear", () => page.go(page.path, { partition: query.partition }))));
+    h(
+      "div.row",
+      h("button.primary", { id: "search" }, "Search"),
+      isSearch && button("Clear", () => page.go(page.path, { partition: query.partition })),
+    ),
+  );
 }
 
 /** The numbers of the partitions that the address asks for. */
@@ -85,15 +132,30 @@ async function partitionsOf(page, name) {
   return [number(partition)];
 }
 
-const byTime = (a, b) => a.record.timestamp - b.record.timestamp || a.partition - b.partition || a.record.offset - b.record.offset;
-const placeOf = ({ partition, record }) => `${partition}:${record.offset}`;
+const byTime = (a, b) =>
+  a.record.timestamp - b.record.timestamp || a.partition - b.partition || a.record.offset - b.record.offset;
 
 /** Tells of partitions that could not be read, from a map of their numbers to errors. */
 function failureNote(failures) {
   const [first] = failures.values();
-  return first && first.status !== 0 && h("div.above", note("warn", h("p",
-    h("strong", `Records of ${failures.size > 1 ? "the partitions" : "partition"} ${ranges([...failures.keys()])} are missing here: `),
-    first.message)));
+  return (
+    first &&
+    first.status !== 0 &&
+    h(
+      "div.above",
+      note(
+        "warn",
+        h(
+          "p",
+          h(
+            "strong",
+            `Records of ${failures.size > 1 ? "the partitions" : "partition"} ${ranges([...failures.keys()])} are missing here: `,
+          ),
+          first.message,
+        ),
+      ),
+    )
+  );
 }
 
 function tail(page, topic) {
@@ -101,7 +163,8 @@ function tail(page, topic) {
   const failures = new Map();
   const opened = new Set();
   let isPaused = false;
-  let partitions, rounds = 0;
+  let partitions,
+    rounds = 0;
 
   // Each round reads only the newest records of each partition, so that a busy topic costs no more than a quiet one.
   async function readNewest(partition) {
@@ -112,7 +175,8 @@ function tail(page, topic) {
       const known = ends.get(partition) ?? 0;
       const fromOffset = Math.max(known <= end ? known : 0, end - most);
       const request = { topic, partition, fromOffset, toOffset: end, maxHits: most };
-      const { hits = [], nextOffset = end } = fromOffset < end ? await page.call("Broker/Search", request, { timeout: 3000 }) : {};
+      const { hits = [], nextOffset = end } =
+        fromOffset < end ? await page.call("Broker/Search", request, { timeout: 3000 }) : {};
       ends.set(partition, number(nextOffset));
       failures.delete(partition);
       return hits.map((hit) => ({ ...hit, partition }));
@@ -124,7 +188,8 @@ function tail(page, topic) {
   }
 
   // The list stands still while somebody reads a record or selects text in it.
-  const isHeld = () => opened.size > 0 || !getSelection().isCollapsed || document.activeElement.matches(".records :focus-visible");
+  const isHeld = () =>
+    opened.size > 0 || !getSelection().isCollapsed || document.activeElement.matches(".records :focus-visible");
   let newest = [];
   const source = page.poll(async (shown) => {
     if (shown && (isPaused || isHeld())) return shown;
@@ -141,13 +206,25 @@ function tail(page, topic) {
   }
 
   return () => [
-    card("Newest records",
-      source.value && h("div.row",
-        isPaused ? badge("plain", "paused") : isHeld() ? badge("plain", "waits while you read") : !source.error && badge("good", "live"),
-        button(isPaused ? "Resume" : "Pause", togglePause, "small")),
+    card(
+      "Newest records",
+      source.value &&
+        h(
+          "div.row",
+          isPaused
+            ? badge("plain", "paused")
+            : isHeld()
+              ? badge("plain", "waits while you read")
+              : !source.error && badge("good", "live"),
+          button(isPaused ? "Resume" : "Pause", togglePause, "small"),
+        ),
       failureNote(failures),
-      when(source, (hits) => (hits.length > 0 ? recordList(page, topic, hits, opened)
-        : empty("No records yet", "They appear here as soon as they are written.")))),
+      when(source, (hits) =>
+        hits.length > 0
+          ? recordList(page, topic, hits, opened)
+          : empty("No records yet", "They appear here as soon as they are written."),
+      ),
+    ),
     commands(command("consume", [topic], { partition: page.query.partition, "read-committed": true, format: "json" })),
   ];
 }
@@ -158,9 +235,14 @@ function searchRequest({ text, key, header = "", json = "", from, to }) {
   // A name in a JSON path may hold an equals sign between brackets.
   const [, jsonPath, jsonValue] = json.match(/^((?:\["(?:[^"\\]|\\.)*"\]|[^=])*)(?:=(.*))?$/s);
   return {
-    text, key: key ? { text: key } : undefined, jsonPath, jsonValue,
-    headerName, headerValue: headerValue === undefined ? undefined : { text: headerValue },
-    fromTime: from ? parseTime(from) : undefined, toTime: to ? parseTime(to) : undefined,
+    text,
+    key: key ? { text: key } : undefined,
+    jsonPath,
+    jsonValue,
+    headerName,
+    headerValue: headerValue === undefined ? undefined : { text: headerValue },
+    fromTime: from ? parseTime(from) : undefined,
+    toTime: to ? parseTime(to) : undefined,
   };
 }
 
@@ -188,7 +270,8 @@ class Search {
     this.page.redraw();
     try {
       this.request ??= searchRequest(this.page.query);
-      if (this.cursors.length === 0) this.cursors = (await partitionsOf(this.page, this.topic)).map((partition) => ({ partition }));
+      if (this.cursors.length === 0)
+        this.cursors = (await partitionsOf(this.page, this.topic)).map((partition) => ({ partition }));
       this.failures.clear();
       this.waiting = this.cursors.filter((cursor) => !cursor.isDone);
       await Promise.all(Array.from({ length: width }, () => this.#work()));
@@ -211,11 +294,21 @@ class Search {
       // A partition with many hits leaves room for those of the others.
       const maxHits = Math.min(this.limit - this.hits.length, Math.max(5, Math.ceil(hitsAtOnce / this.cursors.length)));
       try {
-        const answer = await this.page.call("Broker/Search", { ...this.request, topic: this.topic, partition, fromOffset, toOffset, maxHits });
+        const answer = await this.page.call("Broker/Search", {
+          ...this.request,
+          topic: this.topic,
+          partition,
+          fromOffset,
+          toOffset,
+          maxHits,
+        });
         this.hits.push(...(answer.hits ?? []).map((hit) => ({ ...hit, partition })));
         Object.assign(cursor, {
-          fromOffset: answer.nextOffset, toOffset: answer.endOffset, isDone: answer.nextOffset === undefined,
-          scanned: number(cursor.scanned) + number(answer.scannedBytes), remaining: number(answer.remainingBytes),
+          fromOffset: answer.nextOffset,
+          toOffset: answer.endOffset,
+          isDone: answer.nextOffset === undefined,
+          scanned: number(cursor.scanned) + number(answer.scannedBytes),
+          remaining: number(answer.remainingBytes),
         });
         if (!cursor.isDone) this.waiting.push(cursor);
       } catch (error) {
@@ -267,47 +360,32 @@ function search(page, topic) {
       return problem(error);
     }
     return [
-      card(isComplete ? plural(hits.length, "hit") : `${plural(hits.length, "hit")} so far`,
-        h("div.row", h("span.small.faint", status()), !isComplete &&
-          (isRunning ? button("Stop", () => state.stop(), "small") : button("Go on", () => state.run(), "small"))),
+      card(
+        isComplete ? plural(hits.length, "hit") : `${plural(hits.length, "hit")} so far`,
+        h(
+          "div.row",
+          h("span.small.faint", status()),
+          !isComplete &&
+            (isRunning ? button("Stop", () => state.stop(), "small") : button("Go on", () => state.run(), "small")),
+        ),
         !isComplete && h("div.above", meter("Progress of the search", state.progress)),
         error ? h("div.above", problem(error)) : failureNote(state.failures),
         hits.length > 0 && recordList(page, topic, hits.toSorted(byTime), opened),
-        hits.length === 0 && isComplete && empty("No record matches", "All conditions have to hold, and upper and lower case differ.")),
-      commands(command("search", [topic], {
-        text, key, header, json, partition,
-        "from-time": request.fromTime && instant(request.fromTime), "to-time": request.toTime && instant(request.toTime),
-      })),
+        hits.length === 0 &&
+          isComplete &&
+          empty("No record matches", "All conditions have to hold, and upper and lower case differ."),
+      ),
+      commands(
+        command("search", [topic], {
+          text,
+          key,
+          header,
+          json,
+          partition,
+          "from-time": request.fromTime && instant(request.fromTime),
+          "to-time": request.toTime && instant(request.toTime),
+        }),
+      ),
     ];
   };
-}
-
-/** A payload in one line, in which the text that was searched for is marked and in sight. */
-function marked(payload, needle) {
-  const at = needle ? (payload?.text?.indexOf(needle) ?? -1) : -1;
-  if (at < 0) return snippet(payload);
-  const start = at > 50 ? at - 30 : 0;
-  const end = at + needle.length;
-  return [start > 0 && "…", payload.text.slice(start, at), h("mark", needle), payload.text.slice(end, end + 300)];
-}
-
-/** Records in lines that open. `opened` has the places of those that are open. */
-function recordList(page, topic, hits, opened) {
-  const titles = ["Time", "Partition:offset", "Key", "Value"];
-  return h("div.records", h("div.line", { "aria-hidden": "true" }, titles.map((title) => h("span", title))), h("ol", hits.map((hit) => {
-    const { partition, record, truncated } = hit;
-    const place = placeOf(hit);
-    function toggle({ target }) {
-      if (target.open) opened.add(place);
-      else opened.delete(place);
-      page.redraw();
-    }
-    return h("li", { key: place }, h("details", { ontoggle: toggle },
-      h("summary.line.mono",
-        faint(clock(record.timestamp, "millisecond")),
-        h("span.faint", { title: `Partition ${partition}, offset ${record.offset}` }, place),
-        h("span.toned.accent", marked(record.key, page.query.text)),
-        record.value ? h("span", marked(record.value, page.query.text)) : faint("no value")),
-      opened.has(place) && recordView(topic, partition, record, !truncated)));
-  })));
 }

@@ -5,7 +5,12 @@ import { askForChange } from "./dialogs.js";
 import { clock, count, number, parseTime, plural, portableTime, ranges, sum } from "./format.js";
 import { field, h, table } from "./view.js";
 
-const ways = [["time", "At a time"], ["earliest", "With the oldest record"], ["latest", "With what arrives from now on"], ["shift", "Some records back or ahead"]];
+const ways = [
+  ["time", "At a time"],
+  ["earliest", "With the oldest record"],
+  ["latest", "With what arrives from now on"],
+  ["shift", "Some records back or ahead"],
+];
 
 /** Where the group would go on in one partition, and when the record there was written. */
 async function moveOf(page, state, { way, time, shift }) {
@@ -27,7 +32,8 @@ function summaryOf(moves) {
   const skipped = sum(moves, ({ from, to }) => Math.max(0, to - from));
   const since = Math.min(...moves.map((move) => move.since).filter(Boolean));
   const parts = [
-    replayed > 0 && `Replays ${plural(replayed, "record")}${since < Infinity ? ` since ${clock(since, "minute")}` : ""}.`,
+    replayed > 0 &&
+      `Replays ${plural(replayed, "record")}${since < Infinity ? ` since ${clock(since, "minute")}` : ""}.`,
     skipped > 0 && `Skips ${plural(skipped, "record")} that the group has not read.`,
   ];
   return parts.filter(Boolean).join(" ") || "Replays nothing, and skips nothing.";
@@ -41,31 +47,55 @@ export function resetOffsets(page, { name, partitions }, describe) {
     title: `Reset the offsets of ${name}`,
     action: "Reset offsets",
     isDangerous: true,
-    fields: ({ way = "time" }) => h("div.fields",
-      field("Go on", "way", { options: ways }),
-      way === "time" && field("Time", "time", { value: "-1h", hint: "-1h, 14:02 or 2026-12-19 18:30" }),
-      way === "shift" && field("Records", "shift", { type: "number", value: -100, hint: "In each partition; negative goes back." }),
-      topics.length > 1 && field("Topic", "topic", { options: [["", "All topics"], ...topics.map((topic) => [topic])] })),
-    command: ({ way = "time", time = "-1h", shift = "-100", topic }) => command("group reset-offsets", [name], {
-      topic: topic && `${topic}:${ranges(partitions.filter(isChosen(topic)).map((state) => state.partition))}`,
-      "to-earliest": way === "earliest", "to-latest": way === "latest",
-      "to-time": way === "time" && portableTime(time), "shift-by": way === "shift" && shift,
-    }),
+    fields: ({ way = "time" }) =>
+      h(
+        "div.fields",
+        field("Go on", "way", { options: ways }),
+        way === "time" && field("Time", "time", { value: "-1h", hint: "-1h, 14:02 or 2026-12-19 18:30" }),
+        way === "shift" &&
+          field("Records", "shift", { type: "number", value: -100, hint: "In each partition; negative goes back." }),
+        topics.length > 1 &&
+          field("Topic", "topic", { options: [["", "All topics"], ...topics.map((topic) => [topic])] }),
+      ),
+    command: ({ way = "time", time = "-1h", shift = "-100", topic }) =>
+      command("group reset-offsets", [name], {
+        topic: topic && `${topic}:${ranges(partitions.filter(isChosen(topic)).map((state) => state.partition))}`,
+        "to-earliest": way === "earliest",
+        "to-latest": way === "latest",
+        "to-time": way === "time" && portableTime(time),
+        "shift-by": way === "shift" && shift,
+      }),
     async preview({ way, time = "-1h", shift = "-100", topic }) {
       const target = { way, time: way === "time" && parseTime(time), shift: Math.trunc(number(shift)) };
       const group = await describe();
       const moves = await inParallel(group.partitions.filter(isChosen(topic)), (state) => moveOf(page, state, target));
       const changed = moves.filter(({ committed, to }) => committed !== to);
-      return { moves, isIncomplete: group.members.length > 0 || changed.length === 0, text: [
-        h("p", h("strong", summaryOf(moves))),
-        group.members.length > 0 && h("p", `Offsets can be reset only while nobody reads. Stop the group's ${plural(group.members.length, "member")} first.`),
-        changed.length > 0 && h("details.more", h("summary", plural(changed.length, "partition")), table([
-          ["Partition", (move) => `${move.topic} · ${move.partition}`, "text"],
-          ["From", ({ committed }) => committed, "number"],
-          ["To", ({ to }) => to, "number"],
-          ["Records", ({ from, to }) => (to > from ? "+" : "") + count(to - from), "number"],
-        ], changed.slice(0, 200))),
-      ] };
+      return {
+        moves,
+        isIncomplete: group.members.length > 0 || changed.length === 0,
+        text: [
+          h("p", h("strong", summaryOf(moves))),
+          group.members.length > 0 &&
+            h(
+              "p",
+              `Offsets can be reset only while nobody reads. Stop the group's ${plural(group.members.length, "member")} first.`,
+            ),
+          changed.length > 0 &&
+            h(
+              "details.more",
+              h("summary", plural(changed.length, "partition")),
+              table(
+                [
+                  ["Partition", (move) => `${move.topic} · ${move.partition}`, "text"],
+                  ["From", ({ committed }) => committed, "number"],
+                  ["To", ({ to }) => to, "number"],
+                  ["Records", ({ from, to }) => (to > from ? "+" : "") + count(to - from), "number"],
+                ],
+                changed.slice(0, 200),
+              ),
+            ),
+        ],
+      };
     },
     async perform(_, { moves }) {
       const offsets = moves.map(({ topic, partition, to }) => ({ topic, partition, offset: to }));

@@ -13,9 +13,13 @@ export function topicPage(page, name) {
   const metadata = page.poll(() => describeTopic(page.call, name));
   const loads = page.poll(() => loadPartitions(page, [name]), 5000);
   const configs = page.poll(async () => (await page.call("Admin/DescribeConfigs", resource(name))).entries, 10000);
-  const readers = page.poll(async () => (await describeAllGroups(page))
-    .map((group) => ({ ...group, partitions: group.partitions.filter(({ topic }) => topic === name) }))
-    .filter((group) => group.partitions.length > 0), 10000);
+  const readers = page.poll(
+    async () =>
+      (await describeAllGroups(page))
+        .map((group) => ({ ...group, partitions: group.partitions.filter(({ topic }) => topic === name) }))
+        .filter((group) => group.partitions.length > 0),
+    10000,
+  );
 
   return () => {
     const isThere = metadata.value && !metadata.error?.isMissing && !metadata.error?.isDenied;
@@ -35,13 +39,18 @@ export function topicPage(page, name) {
           ["Written", known(rate(topic.written)), "in the last minute"],
           ["Read", known(rate(topic.read)), "in the last minute"],
           ["Size", known(bytes(topic.size)), "of one replica"],
-          ["Partitions", count(topic.partitions.length), `${plural(replicationFactor(topic), "replica")} each`]),
+          ["Partitions", count(topic.partitions.length), `${plural(replicationFactor(topic), "replica")} each`],
+        ),
         card("By partition", topicState(topic) || badge("good", "in sync"), strips(topic)),
-        h("div.columns",
+        h(
+          "div.columns",
           card("Partitions", null, partitionTable(page, topic, known)),
-          h("div.stack",
+          h(
+            "div.stack",
             card("Configs that differ", null, when(configs, configList)),
-            card("Read by", null, when(readers, readerTable)))),
+            card("Read by", null, when(readers, readerTable)),
+          ),
+        ),
       ]),
       commands(command("topic describe", [name]), command("config describe", [], { topic: name })),
     ];
@@ -52,7 +61,8 @@ const replicationFactor = ({ partitions: [first] }) => (first?.targetReplicas ??
 
 function strips(topic) {
   const { length } = topic.partitions;
-  return h("div.strips",
+  return h(
+    "div.strips",
     Object.values(measures).map((measure) => {
       const most = largest(topic.partitions, measure.of);
       return [
@@ -60,24 +70,43 @@ function strips(topic) {
         partitionStrip(topic, measure, { top: Math.max(most, measure.least), limit: 48, isTall: true }),
       ];
     }),
-    h("div.numbers.small.faint", length <= 16
-      ? topic.partitions.map(({ partition }) => h("span", partition)) : `Partitions 0 to ${count(length - 1)}`));
+    h(
+      "div.numbers.small.faint",
+      length <= 16
+        ? topic.partitions.map(({ partition }) => h("span", partition))
+        : `Partitions 0 to ${count(length - 1)}`,
+    ),
+  );
 }
 
 function partitionTable(page, topic, known) {
   const { rows, pager } = paged(page, topic.partitions, "page", 24);
   const replicas = ({ replicas: all = [], isr = [], targetReplicas }) => [
-    all.map((id, index) => [index > 0 && ", ", isr.includes(id) ? id : h("s.toned.warn", { title: "Not in sync" }, id)]),
+    all.map((id, index) => [
+      index > 0 && ", ",
+      isr.includes(id) ? id : h("s.toned.warn", { title: "Not in sync" }, id),
+    ]),
     targetReplicas && faint(` → ${targetReplicas.join(", ")}`),
   ];
-  return [table([
-    ["No.", ({ partition }) => h("a", { href: address(["records", topic.name], { partition }), title: "Its records" }, partition)],
-    ["Leader", ({ leader }) => leader ?? badge("bad", "none")],
-    ["Replicas", replicas],
-    ["Written", ({ written }) => known(rate(written)), "number optional"],
-    ["Size", ({ size }) => known(bytes(size)), "number"],
-    ["Lag", ({ lag }) => duration(lag), "number"],
-  ], rows, ({ partition }) => partition), pager];
+  return [
+    table(
+      [
+        [
+          "No.",
+          ({ partition }) =>
+            h("a", { href: address(["records", topic.name], { partition }), title: "Its records" }, partition),
+        ],
+        ["Leader", ({ leader }) => leader ?? badge("bad", "none")],
+        ["Replicas", replicas],
+        ["Written", ({ written }) => known(rate(written)), "number optional"],
+        ["Size", ({ size }) => known(bytes(size)), "number"],
+        ["Lag", ({ lag }) => duration(lag), "number"],
+      ],
+      rows,
+      ({ partition }) => partition,
+    ),
+    pager,
+  ];
 }
 
 /** A config's value in words, where its name tells a unit. */
@@ -88,44 +117,72 @@ function inWords(name, value) {
 }
 
 function configList(entries) {
-  const item = ({ name, value = "", defaultValue = "", source, documentation }) => h("li", { key: name },
-    h("div.row", h("code", name), h("strong.end", { title: value }, inWords(name, value))),
-    h("p.small.faint", documentation,
-      source === "topic" ? ` Otherwise ${inWords(name, defaultValue)}.` : source !== "default" && ` Set for the ${source}.`));
+  const item = ({ name, value = "", defaultValue = "", source, documentation }) =>
+    h(
+      "li",
+      { key: name },
+      h("div.row", h("code", name), h("strong.end", { title: value }, inWords(name, value))),
+      h(
+        "p.small.faint",
+        documentation,
+        source === "topic"
+          ? ` Otherwise ${inWords(name, defaultValue)}.`
+          : source !== "default" && ` Set for the ${source}.`,
+      ),
+    );
   const own = entries.filter((entry) => entry.source !== "default");
-  return h("div.stack",
+  return h(
+    "div.stack",
     own.length > 0 ? h("ul.settings", own.map(item)) : h("p.faint", "All configs have their defaults."),
-    h("details.more", h("summary", plural(entries.length - own.length, "default")),
-      h("ul.settings", entries.filter((entry) => entry.source === "default").map(item))));
+    h(
+      "details.more",
+      h("summary", plural(entries.length - own.length, "default")),
+      h("ul.settings", entries.filter((entry) => entry.source === "default").map(item)),
+    ),
+  );
 }
 
 function readerTable(groups) {
   if (groups.length === 0) return h("p.faint", "No consumer group reads this topic.");
-  return table([
-    ["Group", ({ name }) => link(["groups", name], name), "name"],
-    ["Records behind", ({ partitions }) => count(sum(partitions, ({ lag }) => lag)), "number"],
-    ["Lag", ({ partitions }) => duration(largest(partitions, ({ lagMs }) => lagMs)), "number"],
-  ], groups, ({ name }) => name);
+  return table(
+    [
+      ["Group", ({ name }) => link(["groups", name], name), "name"],
+      ["Records behind", ({ partitions }) => count(sum(partitions, ({ lag }) => lag)), "number"],
+      ["Lag", ({ partitions }) => duration(largest(partitions, ({ lagMs }) => lagMs)), "number"],
+    ],
+    groups,
+    ({ name }) => name,
+  );
 }
 
 /** What a change of a config may cost, if it may cost records. */
 function warningAbout(name, before, after) {
   const limit = (value) => (value < 0 ? Infinity : number(value));
-  if (name.startsWith("retention.") && limit(after) < limit(before)) return "Records beyond this will be deleted for good.";
+  if (name.startsWith("retention.") && limit(after) < limit(before))
+    return "Records beyond this will be deleted for good.";
   if (name === "cleanup.policy" && after.includes("compact") && !before.includes("compact")) {
     return "Only the last record of each key will stay, and none without a key.";
   }
   if (name === "cleanup.policy" && after.includes("delete") && !before.includes("delete")) {
     return "Records will be deleted by their age, also the last one of a key.";
   }
-  return name === "unclean.leader.election.enable" && after === "true" && "Acknowledged records may be lost in an election.";
+  return (
+    name === "unclean.leader.election.enable" && after === "true" && "Acknowledged records may be lost in an election."
+  );
 }
 
 function alterTopic(page, topic, entries) {
-  const { name, partitions: { length } } = topic;
+  const {
+    name,
+    partitions: { length },
+  } = topic;
   const entry = (key) => entries.find((found) => found.name === key) ?? {};
-  const own = Object.fromEntries(entries.filter(({ source }) => source === "topic").map((found) => [found.name, found.value ?? ""]));
-  const initial = Object.entries(own).map((pair) => pair.join("=")).join("\n");
+  const own = Object.fromEntries(
+    entries.filter(({ source }) => source === "topic").map((found) => [found.name, found.value ?? ""]),
+  );
+  const initial = Object.entries(own)
+    .map((pair) => pair.join("="))
+    .join("\n");
 
   function differences({ partitions = length, configs = initial }) {
     const wanted = parseConfigs(configs);
@@ -138,7 +195,8 @@ function alterTopic(page, topic, entries) {
 
   async function send(call, { partitions, set, removed }, validateOnly) {
     const changes = [
-      ...set.map(([key, value]) => ({ name: key, value })), ...removed.map((key) => ({ name: key, operation: "DELETE" })),
+      ...set.map(([key, value]) => ({ name: key, value })),
+      ...removed.map((key) => ({ name: key, operation: "DELETE" })),
     ];
     if (changes.length > 0) await call("Admin/AlterConfigs", { ...resource(name), changes, validateOnly });
     if (partitions) await call("Admin/CreatePartitions", { name, partitions, validateOnly });
@@ -147,7 +205,12 @@ function alterTopic(page, topic, entries) {
   function sentence(key, after) {
     const before = entry(key).value ?? "";
     const warning = warningAbout(key, before, after);
-    return h("p", h("code", key), ` goes from ${inWords(key, before)} to ${inWords(key, after)}. `, warning && h("strong", warning));
+    return h(
+      "p",
+      h("code", key),
+      ` goes from ${inWords(key, before)} to ${inWords(key, after)}. `,
+      warning && h("strong", warning),
+    );
   }
 
   askForChange(page, {
@@ -155,9 +218,17 @@ function alterTopic(page, topic, entries) {
     action: "Alter topic",
     isDangerous: true,
     fields: () => [
-      field("Partitions", "partitions", { type: "number", min: length, value: length, hint: "They can be added, and never taken away." }),
+      field("Partitions", "partitions", {
+        type: "number",
+        min: length,
+        value: length,
+        hint: "They can be added, and never taken away.",
+      }),
       field("Configs", "configs", {
-        rows: 5, value: initial, placeholder: "retention.ms=86400000", hint: "One in each line. Delete a line to go back to the default.",
+        rows: 5,
+        value: initial,
+        placeholder: "retention.ms=86400000",
+        hint: "One in each line. Delete a line to go back to the default.",
       }),
     ],
     command(values) {
@@ -166,9 +237,12 @@ function alterTopic(page, topic, entries) {
         const config = set.map((pair) => pair.join("="));
         // The command changes either configs or partitions, as the two are not one change.
         return [
-          (!partitions || config.length + removed.length > 0) && command("topic alter", [name], { config, "delete-config": removed }),
+          (!partitions || config.length + removed.length > 0) &&
+            command("topic alter", [name], { config, "delete-config": removed }),
           partitions && command("topic alter", [name], { partitions }),
-        ].filter(Boolean).join(" &&\n");
+        ]
+          .filter(Boolean)
+          .join(" &&\n");
       } catch {
         return command("topic alter", [name]);
       }
@@ -179,12 +253,19 @@ function alterTopic(page, topic, entries) {
         return { isIncomplete: true, text: h("p", "Nothing is changed yet.") };
       }
       await send(page.call, plan, true);
-      return { ...plan, text: [
-        plan.partitions > 0 && h("p", `Adds ${plural(plan.partitions - length, "partition")}. `,
-          "The records of a key may go to another partition from now on."),
-        plan.set.map(([key, value]) => sentence(key, value)),
-        plan.removed.map((key) => sentence(key, entry(key).defaultValue ?? "")),
-      ] };
+      return {
+        ...plan,
+        text: [
+          plan.partitions > 0 &&
+            h(
+              "p",
+              `Adds ${plural(plan.partitions - length, "partition")}. `,
+              "The records of a key may go to another partition from now on.",
+            ),
+          plan.set.map(([key, value]) => sentence(key, value)),
+          plan.removed.map((key) => sentence(key, entry(key).defaultValue ?? "")),
+        ],
+      };
     },
     async perform(_, plan) {
       await send(change, plan, false);
@@ -198,8 +279,13 @@ async function countRecords(page, { name, partitions }) {
   const offset = async (partition, position) =>
     number((await page.call("Broker/ListOffsets", { topic: name, partition, [position]: true })).offset);
   if (partitions.length > 200 || partitions.some(({ leader }) => leader === undefined)) return undefined;
-  return inParallel(partitions, async ({ partition }) => await offset(partition, "latest") - await offset(partition, "earliest"))
-    .then((counts) => sum(counts, number), () => undefined);
+  return inParallel(
+    partitions,
+    async ({ partition }) => (await offset(partition, "latest")) - (await offset(partition, "earliest")),
+  ).then(
+    (counts) => sum(counts, number),
+    () => undefined,
+  );
 }
 
 function deleteTopic(page, topic, readers = []) {
@@ -212,13 +298,20 @@ function deleteTopic(page, topic, readers = []) {
     command: () => command("topic delete", [topic.name]),
     async preview({ name }) {
       const total = await records;
-      return { isIncomplete: name !== topic.name, text: [
-        h("p", `Deletes ${plural(topic.partitions.length, "partition")} with `,
-          h("strong", total === undefined ? "all their records" : plural(total, "record")),
-          topic.size > 0 && ` (${bytes(topic.size)})`, ". This can't be undone."),
-        topic.written > 0 && h("p", `Producers write ${rate(topic.written)} to it.`),
-        readers.length > 0 && h("p", `It is read by ${readers.map((group) => group.name).join(", ")}.`),
-      ] };
+      return {
+        isIncomplete: name !== topic.name,
+        text: [
+          h(
+            "p",
+            `Deletes ${plural(topic.partitions.length, "partition")} with `,
+            h("strong", total === undefined ? "all their records" : plural(total, "record")),
+            topic.size > 0 && ` (${bytes(topic.size)})`,
+            ". This can't be undone.",
+          ),
+          topic.written > 0 && h("p", `Producers write ${rate(topic.written)} to it.`),
+          readers.length > 0 && h("p", `It is read by ${readers.map((group) => group.name).join(", ")}.`),
+        ],
+      };
     },
     async perform() {
       // With the id, a topic that was made anew under this name meanwhile is left alone.

@@ -6,7 +6,20 @@ import { askForChange } from "./dialogs.js";
 import { byName, bytes, count, duration, largest, number, pairs, plural, rate, sum } from "./format.js";
 import { describeAllGroups } from "./groups.js";
 import {
-  badge, button, commands, empty, field, filterBox, h, heading, link, matchesFilter, paged, problem, table, when,
+  badge,
+  button,
+  commands,
+  empty,
+  field,
+  filterBox,
+  h,
+  heading,
+  link,
+  matchesFilter,
+  paged,
+  problem,
+  table,
+  when,
 } from "./view.js";
 
 /** What a strip can show of the partitions that `measured` returns. `least` keeps small values from looking large. */
@@ -42,8 +55,12 @@ export function measured(topic, loads, lags) {
     const name = `${topic.name}/${partition.partition}`;
     const load = loads?.get(name) ?? {};
     return {
-      ...partition, trouble: troubleOf(partition), lag: lags.get(name) ?? 0,
-      written: number(load.bytesIn), read: number(load.bytesOut), size: number(load.bytes),
+      ...partition,
+      trouble: troubleOf(partition),
+      lag: lags.get(name) ?? 0,
+      written: number(load.bytesIn),
+      read: number(load.bytesOut),
+      size: number(load.bytes),
     };
   });
   const total = (name) => sum(partitions, (partition) => partition[name]);
@@ -56,7 +73,10 @@ export function partitionStrip(topic, measure, options) {
 }
 
 export function topicState({ partitions }) {
-  for (const [tone, text] of [["bad", "without a leader"], ["warn", "under-replicated"]]) {
+  for (const [tone, text] of [
+    ["bad", "without a leader"],
+    ["warn", "under-replicated"],
+  ]) {
     const troubled = partitions.filter((partition) => partition.trouble?.tone === tone).length;
     if (troubled > 0) return badge(tone, `${count(troubled)} ${text}`);
   }
@@ -66,15 +86,22 @@ export function topicState({ partitions }) {
 export function topicsPage(page) {
   const chosen = () => (Object.hasOwn(measures, page.query.show) ? page.query.show : "rate");
   // The metadata of thousands of topics are large, and are asked for less often.
-  const topics = page.poll(async () => {
-    const { topics: all = [] } = await page.call("Broker/Metadata");
-    return all.sort((a, b) => byName(a.name, b.name));
-  }, (all) => (all.length > 500 ? 20000 : 4000));
-  const loads = page.poll(() => loadPartitions(page), (all) => (all.size > 2000 ? 20000 : 5000));
+  const topics = page.poll(
+    async () => {
+      const { topics: all = [] } = await page.call("Broker/Metadata");
+      return all.sort((a, b) => byName(a.name, b.name));
+    },
+    (all) => (all.length > 500 ? 20000 : 4000),
+  );
+  const loads = page.poll(
+    () => loadPartitions(page),
+    (all) => (all.size > 2000 ? 20000 : 5000),
+  );
   const lags = page.poll(async () => lagsOf(chosen() === "lag" ? await describeAllGroups(page) : []), 10000);
 
   // Typing into the filter draws the page again, but does not add everything up again.
-  let inputs = [], rows = [];
+  let inputs = [],
+    rows = [];
   function measuredTopics() {
     const latest = [topics.value, loads.value, lags.value];
     if (latest.some((input, index) => input !== inputs[index])) {
@@ -86,15 +113,20 @@ export function topicsPage(page) {
 
   function sortable(title, name, cell, look) {
     const isSorted = (page.query.sort ?? "name") === name;
-    const label = button([title, isSorted && name !== "name" && " ↓"], () => page.setQuery({ sort: name, page: undefined }));
+    const label = button([title, isSorted && name !== "name" && " ↓"], () =>
+      page.setQuery({ sort: name, page: undefined }),
+    );
     return [label, cell, look, { "aria-sort": isSorted && (name === "name" ? "ascending" : "descending") }];
   }
 
   function list() {
     const listed = measuredTopics().filter((topic) => page.query.internal || !topic.isInternal);
     if (listed.length === 0) {
-      return empty("No topics yet", "Here are the topics that you may see, as soon as there are any.",
-        button("Create the first topic", () => createTopic(page), "primary"));
+      return empty(
+        "No topics yet",
+        "Here are the topics that you may see, as soon as there are any.",
+        button("Create the first topic", () => createTopic(page), "primary"),
+      );
     }
     const found = listed.filter((topic) => matchesFilter(page, topic.name));
     if (found.length === 0) return empty("No topic has such a name", `None contains “${page.query.filter}”.`);
@@ -102,38 +134,84 @@ export function topicsPage(page) {
     if (["written", "read", "size"].includes(sort)) found.sort((a, b) => b[sort] - a[sort]);
     const { rows: shown, pager } = paged(page, found);
     const measure = measures[chosen()];
-    const top = Math.max(measure.least, largest(shown.flatMap((topic) => topic.partitions), measure.of));
-    const known = (format, name) => (topic) => (loads.value ? h("span", { class: !topic[name] && "faint" }, format(topic[name])) : "–");
-    return [table([
-      sortable("Topic", "name", (topic) => [link(["topics", topic.name], topic.name), " ", topicState(topic)], "name"),
-      ["Partitions", (topic) => count(topic.partitions.length), "number optional"],
-      [`${measure.title} by partition`, (topic) => partitionStrip(topic, measure, { top, limit: 24 }), "wide"],
-      sortable("Written", "written", known(rate, "written"), "number"),
-      sortable("Read", "read", known(rate, "read"), "number optional"),
-      sortable("Size", "size", known(bytes, "size"), "number optional"),
-    ], shown, (topic) => topic.name), pager];
+    const top = Math.max(
+      measure.least,
+      largest(
+        shown.flatMap((topic) => topic.partitions),
+        measure.of,
+      ),
+    );
+    const known = (format, name) => (topic) =>
+      loads.value ? h("span", { class: !topic[name] && "faint" }, format(topic[name])) : "–";
+    return [
+      table(
+        [
+          sortable(
+            "Topic",
+            "name",
+            (topic) => [link(["topics", topic.name], topic.name), " ", topicState(topic)],
+            "name",
+          ),
+          ["Partitions", (topic) => count(topic.partitions.length), "number optional"],
+          [`${measure.title} by partition`, (topic) => partitionStrip(topic, measure, { top, limit: 24 }), "wide"],
+          sortable("Written", "written", known(rate, "written"), "number"),
+          sortable("Read", "read", known(rate, "read"), "number optional"),
+          sortable("Size", "size", known(bytes, "size"), "number optional"),
+        ],
+        shown,
+        (topic) => topic.name,
+      ),
+      pager,
+    ];
   }
 
   function summary() {
     const own = topics.value.filter((topic) => !topic.isInternal);
-    return `${plural(own.length, "topic")} with ${plural(sum(own, (topic) => topic.partitions?.length), "partition")}`;
+    return `${plural(own.length, "topic")} with ${plural(
+      sum(own, (topic) => topic.partitions?.length),
+      "partition",
+    )}`;
   }
 
   return () => [
     heading("Topics", {
-      below: topics.value ? summary() : "\u00a0", actions: button("Create topic", () => createTopic(page), "primary"),
+      below: topics.value ? summary() : "\u00a0",
+      actions: button("Create topic", () => createTopic(page), "primary"),
     }),
-    h("section.card",
-      h("header", filterBox(page, "Filter topics"), h("div.row",
-        h("label.check.small.faint", h("input", {
-          type: "checkbox", checked: Boolean(page.query.internal),
-          onchange: (event) => page.setQuery({ internal: event.target.checked && "yes" }),
-        }), "Internal topics"),
-        h("div.choice", { role: "group", "aria-label": "What the strips show" }, Object.entries(measures).map(([name, { title }]) =>
-          h("button", {
-            "aria-pressed": String(chosen() === name), onclick: () => (page.setQuery({ show: name }), page.refresh()),
-          }, title))))),
-      when(topics, list)),
+    h(
+      "section.card",
+      h(
+        "header",
+        filterBox(page, "Filter topics"),
+        h(
+          "div.row",
+          h(
+            "label.check.small.faint",
+            h("input", {
+              type: "checkbox",
+              checked: Boolean(page.query.internal),
+              onchange: (event) => page.setQuery({ internal: event.target.checked && "yes" }),
+            }),
+            "Internal topics",
+          ),
+          h(
+            "div.choice",
+            { role: "group", "aria-label": "What the strips show" },
+            Object.entries(measures).map(([name, { title }]) =>
+              h(
+                "button",
+                {
+                  "aria-pressed": String(chosen() === name),
+                  onclick: () => (page.setQuery({ show: name }), page.refresh()),
+                },
+                title,
+              ),
+            ),
+          ),
+        ),
+      ),
+      when(topics, list),
+    ),
     loads.error?.isDenied && h("p.small.faint", "Rates and sizes need the right to describe the cluster."),
     lags.error?.status > 0 && problem(lags.error),
     commands(command("topic list"), command("topic hot")),
@@ -154,25 +232,49 @@ export function createTopic(page) {
     action: "Create topic",
     fields: () => [
       field("Name", "name", { placeholder: "orders" }),
-      h("div.fields",
-        field("Partitions", "partitions", { type: "number", min: 1, value: 1, hint: "So many members of a group can read at once." }),
-        field("Replication factor", "replicas", { type: "number", min: 1, hint: "If empty, 3 or the number of brokers." })),
+      h(
+        "div.fields",
+        field("Partitions", "partitions", {
+          type: "number",
+          min: 1,
+          value: 1,
+          hint: "So many members of a group can read at once.",
+        }),
+        field("Replication factor", "replicas", {
+          type: "number",
+          min: 1,
+          hint: "If empty, 3 or the number of brokers.",
+        }),
+      ),
       field("Configs", "configs", { rows: 2, placeholder: "retention.ms=86400000", hint: "One in each line." }),
     ],
-    command: ({ name, partitions, replicas, configs }) => command("topic create", [name?.trim() || "NAME"], {
-      partitions, "replication-factor": replicas, config: pairs(configs).map((pair) => pair.map((part) => part?.trim()).join("=")),
-    }),
+    command: ({ name, partitions, replicas, configs }) =>
+      command("topic create", [name?.trim() || "NAME"], {
+        partitions,
+        "replication-factor": replicas,
+        config: pairs(configs).map((pair) => pair.map((part) => part?.trim()).join("=")),
+      }),
     async preview(values) {
       if (!values.name.trim()) return { isIncomplete: true, text: h("p", "Give the topic a name.") };
       const request = {
-        name: values.name.trim(), partitions: number(values.partitions), replicationFactor: number(values.replicas),
+        name: values.name.trim(),
+        partitions: number(values.partitions),
+        replicationFactor: number(values.replicas),
         configs: parseConfigs(values.configs),
       };
-      const { partitions, replicationFactor } = await page.call("Admin/CreateTopic", { ...request, validateOnly: true });
+      const { partitions, replicationFactor } = await page.call("Admin/CreateTopic", {
+        ...request,
+        validateOnly: true,
+      });
       return {
         request,
-        text: h("p", "Creates ", h("strong", request.name), ` with ${plural(partitions, "partition")}. `,
-          `Each record is kept on ${plural(replicationFactor, "broker")}.`),
+        text: h(
+          "p",
+          "Creates ",
+          h("strong", request.name),
+          ` with ${plural(partitions, "partition")}. `,
+          `Each record is kept on ${plural(replicationFactor, "broker")}.`,
+        ),
       };
     },
     async perform(_, { request }) {

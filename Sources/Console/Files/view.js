@@ -90,15 +90,21 @@ export const note = (tone, ...content) => h("div.note", { class: tone }, content
 export const faint = (...content) => h("span.faint", content);
 
 /** A command whose lines break between words, and not at the dashes of an option. */
-export const code = (text) => h("code", text.split(/(\s+)/).map((part, index) => (index % 2 ? part : h("span.word", part))));
+export const code = (text) =>
+  h(
+    "code",
+    text.split(/(\s+)/).map((part, index) => (index % 2 ? part : h("span.word", part))),
+  );
 
 /** A sentence of the broker, whose commands are between backticks. */
 export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? code(part) : part));
 
 export function heading(title, { above, below, actions } = {}) {
-  return h("header.heading",
+  return h(
+    "header.heading",
     h("div", above && h("div.small", above), h("h1", title), below && h("div.row.faint", below)),
-    actions && h("div.row", actions));
+    actions && h("div.row", actions),
+  );
 }
 
 export function card(title, aside, ...content) {
@@ -107,11 +113,19 @@ export function card(title, aside, ...content) {
 
 /** The large numbers at the top of a page, from `[label, value, remark]`. */
 export function figures(...items) {
-  return h("dl.figures", items.map(([label, value, remark]) =>
-    h("div", h("dt", label), h("dd.figure", value ?? "–"), h("dd.small.faint", remark ?? "\u00a0"))));
+  return h(
+    "dl.figures",
+    items.map(([label, value, remark]) =>
+      h("div", h("dt", label), h("dd.figure", value ?? "–"), h("dd.small.faint", remark ?? "\u00a0")),
+    ),
+  );
 }
 
-export const facts = (...items) => h("dl.facts", items.map(([label, value]) => h("div", h("dt", label), h("dd", value))));
+export const facts = (...items) =>
+  h(
+    "dl.facts",
+    items.map(([label, value]) => h("div", h("dt", label), h("dd", value))),
+  );
 
 export function empty(title, text, action) {
   return h("div.empty", h("strong", title), text && h("p.faint", text), action);
@@ -138,10 +152,29 @@ export function when({ value, error }, draw) {
  */
 export function table(columns, rows, keyOf) {
   const shown = columns.filter(Boolean);
-  return h("div.scroll", h("table",
-    h("thead", h("tr", shown.map(([title, , look, more]) => h("th", { scope: "col", class: look, ...more }, title)))),
-    h("tbody", rows.map((row) =>
-      h("tr", { key: keyOf?.(row) }, shown.map(([, cell, look]) => h("td", { class: look }, cell(row))))))));
+  return h(
+    "div.scroll",
+    h(
+      "table",
+      h(
+        "thead",
+        h(
+          "tr",
+          shown.map(([title, , look, more]) => h("th", { scope: "col", class: look, ...more }, title)),
+        ),
+      ),
+      h(
+        "tbody",
+        rows.map((row) =>
+          h(
+            "tr",
+            { key: keyOf?.(row) },
+            shown.map(([, cell, look]) => h("td", { class: look }, cell(row))),
+          ),
+        ),
+      ),
+    ),
+  );
 }
 
 /** The part of a long list that the address asks for, and the buttons that lead to the other parts. */
@@ -149,21 +182,36 @@ export function paged(page, items, parameter = "page", size = 50) {
   const last = Math.max(1, Math.ceil(items.length / size));
   const current = Math.min(last, Math.max(1, parseInt(page.query[parameter]) || 1));
   const rows = items.slice((current - 1) * size, current * size);
-  const turn = (label, to) => h("button.small", {
-    type: "button", "aria-disabled": String(to < 1 || to > last),
-    onclick: () => to >= 1 && to <= last && page.setQuery({ [parameter]: to > 1 && to }),
-  }, label);
+  const turn = (label, to) =>
+    h(
+      "button.small",
+      {
+        type: "button",
+        "aria-disabled": String(to < 1 || to > last),
+        onclick: () => to >= 1 && to <= last && page.setQuery({ [parameter]: to > 1 && to }),
+      },
+      label,
+    );
   const first = (current - 1) * size + 1;
-  const pager = last > 1 && h("div.row.pager",
-    h("span.small.faint", `${count(first)}–${count(first + rows.length - 1)} of ${count(items.length)}`),
-    turn("Previous", current - 1), turn("Next", current + 1));
+  const pager =
+    last > 1 &&
+    h(
+      "div.row.pager",
+      h("span.small.faint", `${count(first)}–${count(first + rows.length - 1)} of ${count(items.length)}`),
+      turn("Previous", current - 1),
+      turn("Next", current + 1),
+    );
   return { rows, pager };
 }
 
 /** A box that narrows a list by the parameter `filter` of the address. */
 export function filterBox(page, label) {
   return h("input", {
-    type: "search", "aria-label": label, placeholder: label, value: page.query.filter, "data-shortcut": true,
+    type: "search",
+    "aria-label": label,
+    placeholder: label,
+    value: page.query.filter,
+    "data-shortcut": true,
     oninput: (event) => page.setQuery({ filter: event.target.value, page: undefined }),
   });
 }
@@ -178,10 +226,21 @@ export function field(label, name, { hint, options, value, ...attributes } = {})
   let control = h("input", { ...common, value });
   if (attributes.rows) control = h("textarea", common, value);
   if (options) {
-    control = h("select", common, options.map(([option, text = option]) =>
-      h("option", { key: `=${option}`, value: option, selected: String(option) === String(value) }, text)));
+    control = h(
+      "select",
+      common,
+      options.map(([option, text = option]) =>
+        h("option", { key: `=${option}`, value: option, selected: String(option) === String(value) }, text),
+      ),
+    );
   }
-  return h("div.field", { key: name }, h("label", { for: id }, label), control, hint && h("small", { id: `${id}-hint` }, hint));
+  return h(
+    "div.field",
+    { key: name },
+    h("label", { for: id }, label),
+    control,
+    hint && h("small", { id: `${id}-hint` }, hint),
+  );
 }
 
 export const valuesOf = (form) => Object.fromEntries(new FormData(form));
@@ -197,27 +256,40 @@ export function notify(text) {
 }
 
 export function copyButton(label, textOf, look = "small") {
-  return button(label, async ({ currentTarget }) => {
-    const text = textOf();
-    try {
-      await navigator.clipboard.writeText(text);
-    } catch {
-      // Browsers offer the clipboard to pages without TLS only in this older way.
-      const area = Object.assign(document.createElement("textarea"), { value: text, className: "unseen" });
-      currentTarget.after(area);
-      area.select();
-      document.execCommand("copy");
-      area.remove();
-      currentTarget.focus();
-    }
-    notify("Copied");
-  }, look);
+  return button(
+    label,
+    async ({ currentTarget }) => {
+      const text = textOf();
+      try {
+        await navigator.clipboard.writeText(text);
+      } catch {
+        // Browsers offer the clipboard to pages without TLS only in this older way.
+        const area = Object.assign(document.createElement("textarea"), { value: text, className: "unseen" });
+        currentTarget.after(area);
+        area.select();
+        document.execCommand("copy");
+        area.remove();
+        currentTarget.focus();
+      }
+      notify("Copied");
+    },
+    look,
+  );
 }
 
-export const commandLine = (line) => h("div.command", code(line), copyButton("Copy", () => line, "small quiet"));
+export const commandLine = (line) =>
+  h(
+    "div.command",
+    code(line),
+    copyButton("Copy", () => line, "small quiet"),
+  );
 
 /** The end of every page. */
 export function commands(...lines) {
-  return h("section.commands", { "aria-label": "Command line" },
-    h("h3", "The same from the command line"), h("div", lines.filter(Boolean).map(commandLine)));
+  return h(
+    "section.commands",
+    { "aria-label": "Command line" },
+    h("h3", "The same from the command line"),
+    h("div", lines.filter(Boolean).map(commandLine)),
+  );
 }
