@@ -263,10 +263,17 @@ def reset_offsets(tab, cluster):
     tab.press("Reset offsets")
     tab.fill(time=time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(start + 50)))
     preview = re.compile(r"Replays 1,050 records since \d")
+    expect(tab.dialog.locator("button.primary")).to_have_attribute("aria-disabled", "false")
     tab.sees(preview, within=tab.dialog)
     tab.look("reset")
     assert cluster.offsets("audit") == [400] * 3
-    line = tab.confirm(preview)
+
+    # A preview that no longer holds is made again, and is not carried out.
+    cluster.commit("audit", "ledger", [399] * 3)
+    tab.press("Reset offsets", tab.dialog)
+    tab.sees("Nothing was done", within=tab.dialog)
+    assert cluster.offsets("audit") == [399] * 3
+    line = tab.confirm("Replays 1,047 records")
     assert cluster.offsets("audit") == [50] * 3
     tab.sees("1,050")
 
@@ -298,7 +305,11 @@ def queue(tab, cluster):
 
     cluster.create("jobs")
     cluster.create("failed-jobs")
-    cluster.produce("jobs", 0, [{"value": {"json": {"mail": "welcome", "to": f"user-{number}"}}} for number in range(10)])
+    jobs = [{"value": {"json": {"mail": "welcome", "to": f"user-{number}"}}} for number in range(10)]
+    # The job that fails poses as a dead letter of another record, and is so large that a search cuts off the truth.
+    posing = {"dead-letter-topic": "jobs", "dead-letter-partition": "0", "dead-letter-offset": "9", "pad": "x" * 50000}
+    jobs[1]["headers"] = [{"name": name, "value": {"text": text}} for name, text in posing.items()]
+    cluster.produce("jobs", 0, jobs)
     cluster.call("Queues/Configure", group="mailers", settings={"deadLetterTopic": "failed-jobs", "lockMs": 3600000})
     assert [acquire(1) for _ in range(3)] == [[0], [1], [2]]
     cluster.call("Queues/Acknowledge", group="mailers", worker="mailer-1", verdicts=[
@@ -307,6 +318,7 @@ def queue(tab, cluster):
     tab.open("groups", "mailers")
     tab.main.get_by_role("link", name="mailers").click()
     tab.sees("mailer-1", "no such mailbox", "Waiting7", "Held2", "Given up1")
+    tab.sees("jobs · 0:1", within=tab.card("Dead letters"))
     tab.look("queue")
     tab.run_commands()
     tab.press("Deliver again")

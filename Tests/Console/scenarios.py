@@ -119,7 +119,6 @@ def security(browser):
         tab.look("home-no-rights", variants=False)
         tab.press("Sign out", session)
         tab.sees("Sign in to Millrace")
-        assert tab.page.evaluate("sessionStorage.getItem('authorization')") is None
 
         # Somebody with rights to one topic sees and changes that one, also by a token.
         tab.press("Use a token")
@@ -134,13 +133,17 @@ def security(browser):
         tab.sees("from alice")
         tab.press("Sign out", session)
 
+        sign_in("`millrace acl list; false`", "wrong")
+        expect(tab.main.locator(".note.bad")).to_be_visible()
         sign_in("admin")
         tab.sees("admin", within=session)
+        assert tab.page.evaluate("sessionStorage.length + localStorage.length + document.cookie.length") == 0
         tab.open("access", "Rules are enforced", "read, write", "groups that begin with billing-", "10 MB/s")
         tab.fill(tab.main, user="alice", name="salaries")
         tab.press("Explain")
         tab.sees("Denied: alice may not read the topic salaries")
         tab.sees("from 127.0.0.1", within=tab.card("Denied lately"))
+        expect(tab.card("Denied lately").locator("code")).to_have_count(0)
         tab.look("access")
         for line in tab.command_lines()[1:]:
             assert "admin-password" not in line

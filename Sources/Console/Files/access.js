@@ -5,7 +5,6 @@ import { byName, capitalized, clock, count, rate } from "./format.js";
 import {
   badge,
   card,
-  code,
   commands,
   empty,
   faint,
@@ -107,12 +106,7 @@ export function accessPage(page) {
   ];
 }
 
-/** A reason, with the command at its end set apart. */
-function reasonText(reason) {
-  const [, why, remedy] = reason.match(/^(.*?)(millrace acl .*)?$/s);
-  return [capitalized(why), remedy && [h("br"), code(remedy)]];
-}
-
+// Reasons hold names that strangers have chosen, so no part of one is set apart as a command.
 function denialList(page, denials) {
   if (denials.length === 0) return h("p.faint", "This broker has denied nothing since it started.");
   const { rows, pager } = paged(page, denials, "denials", 5);
@@ -123,7 +117,7 @@ function denialList(page, denials) {
         h(
           "li",
           { key: `${timestamp} ${reason}`, class: event === "denied" ? "bad" : "warn" },
-          h("p", reasonText(reason)),
+          h("p", capitalized(reason)),
           h("p.small.faint", [clock(timestamp), event, host && `from ${host}`].filter(Boolean).join(" · ")),
         ),
       ),
@@ -137,7 +131,7 @@ function explanation({ user, operation, resourceType, resourceName }, { allowed,
   return note(
     allowed ? "good" : "bad",
     h("p", h("strong", `${allowed ? "Allowed" : "Denied"}: ${user} may ${allowed ? "" : "not "}${operation} ${thing}`)),
-    h("p", reasonText(reason)),
+    h("p", capitalized(reason)),
     !allowed &&
       authorization !== "enforce" &&
       h("p.faint", "This is what the rules say. This broker does not enforce them."),

@@ -12,11 +12,12 @@ export class CallError extends Error {
   }
 }
 
-/** What outlives a page. Credentials and the permission to change are kept for this tab only. */
+/** What outlives a page. The permission to change is kept for this tab only. */
 export const session = {
   /** The answer of Access/DescribeCaller, once there is one. */
   caller: undefined,
-  authorization: sessionStorage.getItem("authorization"),
+  /** The Authorization header. It stays in memory, as browsers write their storage to disk. */
+  authorization: null,
   isUnlocked: sessionStorage.getItem("unlocked") === "yes",
   /** Since when the broker has not answered, if that is so. */
   silentSince: undefined,
@@ -49,8 +50,6 @@ export function unlock(isUnlocked) {
 export async function identify(authorization) {
   session.caller = await call("Access/DescribeCaller", {}, { authorization });
   session.authorization = authorization;
-  if (authorization) sessionStorage.setItem("authorization", authorization);
-  else sessionStorage.removeItem("authorization");
   announce("caller");
   announce("change");
 }
@@ -59,7 +58,6 @@ export async function identify(authorization) {
 export function signOut() {
   session.authorization = null;
   session.caller = undefined;
-  sessionStorage.removeItem("authorization");
   announce("caller");
   announce("change");
 }
@@ -139,6 +137,18 @@ export async function inParallel(items, work) {
   }
   await Promise.all(Array.from({ length: width }, worker));
   return results;
+}
+
+/** Searches one partition until it has `maxHits` or is at the end, which one call need not reach. */
+export async function searchPartition(call, request) {
+  let answer = { nextOffset: request.fromOffset, endOffset: request.toOffset };
+  const hits = [];
+  do {
+    const rest = { fromOffset: answer.nextOffset, toOffset: answer.endOffset, maxHits: request.maxHits - hits.length };
+    answer = await call("Broker/Search", { ...request, ...rest });
+    hits.push(...(answer.hits ?? []));
+  } while (answer.nextOffset !== undefined && hits.length < request.maxHits);
+  return { ...answer, hits };
 }
 
 /** The metadata of one topic, by the given way to call. */

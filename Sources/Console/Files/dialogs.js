@@ -26,10 +26,12 @@ function openModal(label, draw) {
  * - `fields(values)` draws the controls, and `command(values)` is the command line that does the same.
  * - `preview(values)` changes nothing. It returns a plan whose `text` tells what will happen, or throws why that can't
  *   be. A plan with `isIncomplete` can't be carried out yet.
- * - `perform(values, plan)` makes the change, and returns a sentence about it.
+ * - `perform(values, plan)` makes the change, and returns a sentence about it. If the plan no longer holds, it changes
+ *   nothing and returns nothing, and the preview is made again.
  */
 export function askForChange(page, { title, action, isDangerous, fields, command, preview, perform }) {
   let values = {};
+  let wasOutdated = false;
   let plan,
     error,
     timer,
@@ -66,8 +68,13 @@ export function askForChange(page, { title, action, isDangerous, fields, command
     [isBusy, error] = [true, undefined];
     modal.redraw();
     try {
-      notify(await perform(values, plan));
-      modal.close();
+      const outcome = await perform(values, plan);
+      wasOutdated = !outcome;
+      if (wasOutdated) look(0);
+      else {
+        notify(outcome);
+        modal.close();
+      }
     } catch (failure) {
       error = failure;
       if (!modal.element.open) notify(failure.message);
@@ -90,6 +97,8 @@ export function askForChange(page, { title, action, isDangerous, fields, command
       h(
         "div.stack",
         { "aria-live": "polite", "aria-busy": String(Boolean(pending)) },
+        wasOutdated &&
+          h("p", "Nothing was done, because things have changed since the preview. This is how they are now:"),
         plan && note(plan.isIncomplete ? "plain" : isDangerous ? "warn" : "accent", plan.text),
         error && problem(error),
         !plan && !error && note("plain", h("p", "Working out what this will do…")),
@@ -166,7 +175,7 @@ export function signInForm(redraw, done) {
       h(
         "div",
         { role: "alert" },
-        error ? problem(error) : h("p.small.faint", "You stay signed in until this tab is closed."),
+        error ? problem(error) : h("p.small.faint", "You stay signed in until this tab is closed or reloaded."),
       ),
       h(
         "div.row",

@@ -124,7 +124,8 @@ export function address(path, parameters = {}) {
 export function quoted(value) {
   const text = String(value);
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text)) return text;
-  if (visible(text) === text && !/[\t\n]/.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
+  // Backslashes stand outside the quotes, as the shell fish reads them as escapes inside.
+  if (visible(text) === text && !/[\t\n]/.test(text)) return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
   const spelled = [...new TextEncoder().encode(text)].map((byte) => {
     const character = String.fromCharCode(byte);
     return /[ -~]/.test(character) && !/['\\!]/.test(character) ? character : `\\x${padded(byte.toString(16))}`;

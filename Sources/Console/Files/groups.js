@@ -158,7 +158,7 @@ export function groupPage(page, name) {
     const position = positionOf(partition);
     if (!number(partition.lag)) return nextRecords.delete(placeOf(partition));
     if (nextRecords.get(placeOf(partition))?.position === position) return;
-    const hit = await readRecord(page, partition.topic, partition.partition, position, 256).catch((error) => error);
+    const hit = await readRecord(page, partition.topic, partition.partition, position, 512).catch((error) => error);
     if (hit?.record || hit?.isDenied) nextRecords.set(placeOf(partition), { position, record: hit.record });
     else nextRecords.delete(placeOf(partition));
   }

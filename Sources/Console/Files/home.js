@@ -117,7 +117,7 @@ function verdict({ value, error }) {
     "header.verdict",
     { class: headline.length > 36 ? `${tone} long` : tone, "aria-live": "polite" },
     h("svg", { viewBox: "0 0 24 24", "aria-hidden": "true" }, h("path", { d: signs[tone] })),
-    h("div", h("h1", prose(capitalized(headline))), h("p", prose(capitalized(rest)))),
+    h("div", h("h1", prose(capitalized(headline))), h("p", error ? capitalized(rest) : prose(capitalized(rest)))),
   );
 }
 
@@ -166,7 +166,7 @@ function changeList(page, { changes, wanted, hasOlder }) {
         return h(
           "li",
           { key: change.offset, class: change.isTrouble ? "bad" : "plain" },
-          h("div", about ? h("a", { href: address(about) }, prose(change.sentence)) : prose(change.sentence)),
+          h("div", about ? h("a", { href: address(about) }, change.sentence) : change.sentence),
           h(
             "time.small.faint",
             { datetime: instant(change.timestamp), title: `Offset ${change.offset} of the metadata log` },

@@ -121,7 +121,7 @@ function controllerCard(source, view, brokers, healthOf) {
   return card(
     "Controllers",
     h("span.small.faint", summary),
-    source.error?.status > 0 && h("div.above", note("bad", h("p", prose(capitalized(source.error.message))))),
+    source.error?.status > 0 && h("div.above", note("bad", h("p", capitalized(source.error.message)))),
     rows.flatMap((row) =>
       (nodeOf(row)?.problems ?? []).map((text) =>
         h("div.above", note("warn", h("p", `Controller ${row.id}: `, prose(text)))),

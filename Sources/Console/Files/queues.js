@@ -1,6 +1,6 @@
 // Queues, which are share groups: what waits, what workers hold, and what was given up.
 
-import { change, checkResults, command, describeTopic, inParallel } from "./api.js";
+import { change, checkResults, command, describeTopic, inParallel, searchPartition } from "./api.js";
 import { askForChange } from "./dialogs.js";
 import { address, ago, byName, clock, count, duration, number, plural, sum } from "./format.js";
 import { snippet } from "./record.js";
@@ -66,32 +66,47 @@ async function describeQueue(page, group) {
 // The command `millrace group redeliver` remembers in this consumer group which dead letters it has dealt with.
 const cursorGroup = (group) => `${group}.redeliver`;
 
-/** The dead letters that were not delivered again yet, at most `maxHits` of each partition, and where reading ended. */
-async function readDeadLetters(page, group, topic, maxHits) {
+/** What the headers of a dead letter say. Its original may have such headers, too, and those of the queue come last. */
+function factsOf({ headers = [] }) {
+  const fact = (name) => headers.findLast((header) => header.name === `dead-letter-${name}`)?.value?.text;
+  const origin = { topic: fact("topic"), partition: number(fact("partition")), offset: fact("offset") };
+  return { group: fact("group"), origin, reason: fact("reason"), deliveries: fact("deliveries") };
+}
+
+/**
+ * The dead letters that were not delivered again yet, at most `maxHits` of each partition, and where reading ended.
+ *
+ * A letter that was cut off may lack its last headers, and is read in full. `known` saves doing that twice.
+ */
+async function readDeadLetters(page, group, topic, maxHits, known = new Map()) {
+  async function factsOfWhole(partition, offset) {
+    const place = `${topic}/${partition}/${offset}`;
+    if (!known.has(place)) {
+      const { records = [] } = await page.call("Broker/Fetch", { topic, partition, offset, maxBytes: 1 });
+      if (records[0]?.offset !== offset) throw new Error(`The dead letter at offset ${offset} can't be read.`);
+      known.set(place, factsOf(records[0]));
+    }
+    return known.get(place);
+  }
   const { partitions } = await describeTopic(page.call, topic);
   const { offsets = [] } = await page
     .call("Groups/FetchOffsets", { group: cursorGroup(group) })
     .catch((error) => (error.isMissing ? {} : Promise.reject(error)));
   const parts = await inParallel(partitions, async ({ partition }) => {
     const fromOffset = offsets.find((found) => found.topic === topic && found.partition === partition)?.offset;
-    const {
-      hits = [],
-      nextOffset,
-      endOffset,
-    } = await page.call("Broker/Search", {
+    const { hits, nextOffset, endOffset } = await searchPartition(page.call, {
       topic,
       partition,
       fromOffset,
       maxHits,
       headerName: "dead-letter-group",
       headerValue: { text: group },
-      maxHitBytes: 16384,
     });
-    const letters = hits.map(({ record }) => {
-      const fact = (name) => record.headers?.findLast((header) => header.name === `dead-letter-${name}`)?.value?.text;
-      const origin = { topic: fact("topic"), partition: number(fact("partition")), offset: fact("offset") };
-      return { partition, record, origin, reason: fact("reason"), deliveries: fact("deliveries") };
-    });
+    const letters = [];
+    for (const { record, truncated } of hits) {
+      const letter = truncated ? await factsOfWhole(partition, record.offset) : factsOf(record);
+      if (letter.group === group) letters.push({ ...letter, partition, record });
+    }
     return {
       letters,
       hasMore: nextOffset !== undefined,
@@ -107,9 +122,10 @@ async function readDeadLetters(page, group, topic, maxHits) {
 
 export function queuePage(page, group) {
   const source = page.poll(() => describeQueue(page, group), 2000);
+  const known = new Map();
   const dead = page.poll(async () => {
     const topic = (await page.call("Queues/Describe", { group })).settings?.deadLetterTopic;
-    return topic ? { topic, ...(await readDeadLetters(page, group, topic, 25)) } : {};
+    return topic ? { topic, ...(await readDeadLetters(page, group, topic, 25, known)) } : {};
   }, 5000);
 
   function draw({ partitions, workers, settings }) {
@@ -266,12 +282,6 @@ function redeliver(page, group, topic) {
     command: () => command("group redeliver", [group]),
     async preview() {
       const { letters, hasMore, cursors } = await readDeadLetters(page, group, topic, 1000);
-      // The cursor must not pass a letter whose original could not be told, because its headers were cut off.
-      if (letters.some(({ origin }) => !origin.topic || !origin.offset)) {
-        throw new Error(
-          "Some dead letters have more headers than the console reads. The command below deals with them.",
-        );
-      }
       const requests = await originalsOf(page, group, letters);
       const total = sum(requests, ({ offsets }) => offsets.length);
       return {

@@ -1,6 +1,6 @@
 // A record as a line of a list, decoded, as a call for curl, and on a page of its own. Also the dialog that writes one.
 
-import { change, checkResults, command, curl } from "./api.js";
+import { change, checkResults, command, curl, searchPartition } from "./api.js";
 import { askForChange } from "./dialogs.js";
 import { address, bytes, clock, instant, number, pairs, plural, quoted } from "./format.js";
 import { commands, copyButton, empty, faint, field, h, heading, link, note, when } from "./view.js";
@@ -11,6 +11,9 @@ const hex = (value, digits = 2) => value.toString(16).padStart(digits, "0");
 /** Payloads beyond this many characters or bytes are cut on the screen, so that a large record does not stall the page. */
 const shownLimit = 65536;
 
+/** The most bytes of one record that Broker/Search gives. */
+const largestHit = 8 * 1024 * 1024;
+
 /** A payload in one short line. */
 export function snippet(payload) {
   if (!payload) return "";
@@ -20,13 +23,7 @@ export function snippet(payload) {
 
 /** The record at an offset or the first one after it, as a hit of Broker/Search, if there is one. */
 export async function readRecord(page, topic, partition, offset, maxHitBytes) {
-  const { hits = [] } = await page.call("Broker/Search", {
-    topic,
-    partition,
-    fromOffset: offset,
-    maxHits: 1,
-    maxHitBytes,
-  });
+  const { hits } = await searchPartition(page.call, { topic, partition, fromOffset: offset, maxHits: 1, maxHitBytes });
   return hits[0];
 }
 
@@ -134,7 +131,7 @@ function recordView(topic, partition, record, isWhole) {
           partition,
           fromOffset: offset,
           toOffset: String(BigInt(offset) + 1n),
-          maxHitBytes: 1048576,
+          maxHitBytes: largestHit,
         }),
       ),
       isWhole &&
@@ -207,7 +204,7 @@ export function recordPage(page, topic, partitionText, offset) {
   // A record never changes, so it is read until it is there, and no more after that.
   const source = page.poll(async (known) => {
     if (known?.record?.offset === offset) return known;
-    const hit = await readRecord(page, topic, partition, offset, 1048576);
+    const hit = await readRecord(page, topic, partition, offset, largestHit);
     return { ...hit, view: hit?.record.offset === offset && recordView(topic, partition, hit.record, !hit.truncated) };
   });
   return () => [

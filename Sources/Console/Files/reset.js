@@ -98,6 +98,13 @@ export function resetOffsets(page, { name, partitions }, describe) {
       };
     },
     async perform(_, { moves }) {
+      // A consumer may have come, read and left while the dialog was open.
+      const { members, partitions: states } = await describe();
+      const committed = new Map(states.map((state) => [`${state.topic}/${state.partition}`, state.committedOffset]));
+      const hasMoved = moves.some(
+        (move) => Number(committed.get(`${move.topic}/${move.partition}`)) !== move.committed,
+      );
+      if (hasMoved || members.length > 0) return undefined;
       const offsets = moves.map(({ topic, partition, to }) => ({ topic, partition, offset: to }));
       for (let first = 0; first < offsets.length; first += 500) {
         checkResults(await change("Groups/CommitOffsets", { group: name, offsets: offsets.slice(first, first + 500) }));

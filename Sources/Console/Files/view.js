@@ -90,13 +90,17 @@ export const note = (tone, ...content) => h("div.note", { class: tone }, content
 export const faint = (...content) => h("span.faint", content);
 
 /** A command whose lines break between words, and not at the dashes of an option. */
-export const code = (text) =>
+const code = (text) =>
   h(
     "code",
     text.split(/(\s+)/).map((part, index) => (index % 2 ? part : h("span.word", part))),
   );
 
-/** A sentence of the broker, whose commands are between backticks. */
+/**
+ * A sentence about the health of nodes, whose commands are between backticks.
+ *
+ * Errors and changes are not drawn by this: they quote names and values, in which a stranger can put backticks.
+ */
 export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? code(part) : part));
 
 export function heading(title, { above, below, actions } = {}) {
@@ -132,7 +136,7 @@ export function empty(title, text, action) {
 }
 
 export function problem(error) {
-  const text = h("p", prose(capitalized(error.message)));
+  const text = h("p", capitalized(error.message));
   if (!error.isDenied) return note(error.isMissing ? "plain" : "bad", text);
   return note("plain", h("strong", "You have no right to this"), text);
 }
@@ -142,7 +146,7 @@ export function when({ value, error }, draw) {
   if (error && (value === undefined || error.isDenied || error.isMissing)) return problem(error);
   if (value === undefined) return h("p.waiting", "Loading…");
   const isStale = error && error.status !== 0;
-  return [isStale && note("warn", h("p", "This may be out of date: ", prose(error.message))), draw(value)];
+  return [isStale && note("warn", h("p", "This may be out of date: ", error.message)), draw(value)];
 }
 
 /**
