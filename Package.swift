@@ -55,7 +55,7 @@ let package = Package(
         .systemLibrary(name: "CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .target(name: "CCRC32C"),
         // The console's files, which the C compiler takes in as they are.
-        .target(name: "Console", exclude: ["Files"]),
+        .target(name: "Console", exclude: ["Files", "README.md", "console.png"]),
         .target(name: "Essentials", swiftSettings: settings),
         .target(
             name: "Records",
