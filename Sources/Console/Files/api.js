@@ -12,11 +12,12 @@ export class CallError extends Error {
   }
 }
 
-/** What outlives a page. Credentials and the permission to change are kept for this tab only. */
+/** What outlives a page. The permission to change is kept for this tab only. */
 export const session = {
   /** The answer of Access/DescribeCaller, once there is one. */
   caller: undefined,
-  authorization: sessionStorage.getItem("authorization"),
+  /** The Authorization header. It stays in memory, as browsers write their storage to disk. */
+  authorization: null,
   isUnlocked: sessionStorage.getItem("unlocked") === "yes",
   /** Since when the broker has not answered, if that is so. */
   silentSince: undefined,
@@ -49,8 +50,6 @@ export function unlock(isUnlocked) {
 export async function identify(authorization) {
   session.caller = await call("Access/DescribeCaller", {}, { authorization });
   session.authorization = authorization;
-  if (authorization) sessionStorage.setItem("authorization", authorization);
-  else sessionStorage.removeItem("authorization");
   announce("caller");
   announce("change");
 }
@@ -59,7 +58,6 @@ export async function identify(authorization) {
 export function signOut() {
   session.authorization = null;
   session.caller = undefined;
-  sessionStorage.removeItem("authorization");
   announce("caller");
   announce("change");
 }
@@ -80,7 +78,9 @@ export async function call(method, request = {}, options = {}) {
   let response, text;
   try {
     response = await fetch(`../millrace.v1.${method}`, {
-      method: "POST", headers, body: JSON.stringify(request),
+      method: "POST",
+      headers,
+      body: JSON.stringify(request),
       signal: signal ? AbortSignal.any([signal, patience]) : patience,
     });
     text = await response.text();
@@ -139,10 +139,25 @@ export async function inParallel(items, work) {
   return results;
 }
 
+/** Searches one partition until it has `maxHits` or is at the end, which one call need not reach. */
+export async function searchPartition(call, request) {
+  let answer = { nextOffset: request.fromOffset, endOffset: request.toOffset };
+  const hits = [];
+  do {
+    const rest = { fromOffset: answer.nextOffset, toOffset: answer.endOffset, maxHits: request.maxHits - hits.length };
+    answer = await call("Broker/Search", { ...request, ...rest });
+    hits.push(...(answer.hits ?? []));
+  } while (answer.nextOffset !== undefined && hits.length < request.maxHits);
+  return { ...answer, hits };
+}
+
 /** The metadata of one topic, by the given way to call. */
 export async function describeTopic(call, name) {
-  const { topics: [topic] } = await call("Broker/Metadata", { topics: [name] });
-  if (topic.error === "UNKNOWN_TOPIC_OR_PARTITION") throw new CallError(404, { message: `There is no topic “${name}”.` });
+  const {
+    topics: [topic],
+  } = await call("Broker/Metadata", { topics: [name] });
+  if (topic.error === "UNKNOWN_TOPIC_OR_PARTITION")
+    throw new CallError(404, { message: `There is no topic “${name}”.` });
   if (topic.error) {
     const status = topic.error === "TOPIC_AUTHORIZATION_FAILED" ? 403 : 500;
     throw new CallError(status, { message: topic.errorMessage || topic.error });
@@ -170,10 +185,14 @@ function connectionOptions() {
  */
 export function command(name, operands = [], options = {}) {
   const words = Object.entries({ ...options, ...connectionOptions() }).flatMap(([option, values]) =>
-    [values].flat().filter((value) => value || value === 0).map((value) => {
-      if (value === true) return `--${option}`;
-      return `--${option}${String(value).startsWith("-") ? "=" : " "}${quoted(value)}`;
-    }));
+    [values]
+      .flat()
+      .filter((value) => value || value === 0)
+      .map((value) => {
+        if (value === true) return `--${option}`;
+        return `--${option}${String(value).startsWith("-") ? "=" : " "}${quoted(value)}`;
+      }),
+  );
   // A name that begins with a dash would be taken for an option.
   const isAmbiguous = operands.some((operand) => String(operand).startsWith("-"));
   const rest = isAmbiguous ? [...words, "--", ...operands.map(quoted)] : [...operands.map(quoted), ...words];

@@ -89,7 +89,12 @@ export function splitPair(text) {
 }
 
 /** The pairs of a text with one "name=value" in each line. */
-export const pairs = (text = "") => text.split("\n").map((line) => line.trim()).filter(Boolean).map(splitPair);
+export const pairs = (text = "") =>
+  text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter(Boolean)
+    .map(splitPair);
 
 /** Lists numbers with runs folded, as in "0-2,7". */
 export function ranges(numbers) {
@@ -119,7 +124,8 @@ export function address(path, parameters = {}) {
 export function quoted(value) {
   const text = String(value);
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text)) return text;
-  if (visible(text) === text && !/[\t\n]/.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
+  // Backslashes stand outside the quotes, as the shell fish reads them as escapes inside.
+  if (visible(text) === text && !/[\t\n]/.test(text)) return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
   const spelled = [...new TextEncoder().encode(text)].map((byte) => {
     const character = String.fromCharCode(byte);
     return /[ -~]/.test(character) && !/['\\!]/.test(character) ? character : `\\x${padded(byte.toString(16))}`;
