@@ -14,7 +14,7 @@ extension ClusterTests {
             try await Cluster.with { cluster in
                 try await cluster.millrace("topic", "create", "good")
                 let http = try exchange(
-                    Array("GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".utf8),
+                    Array("GET /x HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".utf8),
                     port: cluster.port)
                 let text = String(decoding: http.answer, as: UTF8.self)
                 #expect(text.hasPrefix("HTTP/1.1 "))
