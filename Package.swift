@@ -144,7 +144,7 @@ let package = Package(
             dependencies: [
                 "Essentials", "Records", "Storage", "RPC", "Protocol", "Configuration", "Raft",
                 "Metadata", "Quorum", "Controller", "Node", "Telemetry", "Access", "Identity",
-                "Millrace", arguments, logging, metrics, nioCore, nioPosix, protobuf, histogram,
+                "Millrace", arguments, logging, metrics, nioCore, nioPosix, histogram,
                 hashTrees,
             ], swiftSettings: settings),
         // What uses the client library on the machines that `Tests/simulate` simulates: for tests, in no product.
@@ -164,7 +164,9 @@ let package = Package(
             exclude: ["CrossCheck", "Fixtures"], swiftSettings: settings),
         .testTarget(
             name: "StorageTests",
-            dependencies: ["Storage", "Records", "Essentials", "TestSupport", nioCore],
+            dependencies: [
+                "Storage", "Records", "Essentials", "SimulationSupport", "TestSupport", nioCore,
+            ],
             swiftSettings: settings),
         .testTarget(
             name: "PortTests",
@@ -225,11 +227,16 @@ let package = Package(
             exclude: ["Scenarios"], swiftSettings: settings),
         .testTarget(
             name: "TransactionsTests",
-            dependencies: ["Transactions", "Coordination", "Essentials", "Records", "Storage"],
+            dependencies: [
+                "Transactions", "Coordination", "Essentials", "Records", "Storage",
+                "SimulationSupport",
+            ],
             swiftSettings: settings),
         .testTarget(
             name: "QueuesTests",
-            dependencies: ["Queues", "Coordination", "Essentials", "Records", nioCore],
+            dependencies: [
+                "Queues", "Coordination", "Essentials", "Records", "SimulationSupport", nioCore,
+            ],
             swiftSettings: settings),
         .testTarget(
             name: "ConfigurationTests", dependencies: ["Configuration", "Essentials"],
@@ -237,10 +244,8 @@ let package = Package(
         .testTarget(
             name: "NodeTests",
             dependencies: [
-                "Node", "Controller", "Metadata", "Replication", "Groups", "Configuration", "Raft",
-                "Quorum", "RPC", "Port", "Protocol", "Records", "Storage", "Essentials",
-                "Telemetry", "TestSupport",
-                nioCore,
+                "Node", "Controller", "Metadata", "Replication", "Configuration", "Raft", "Quorum",
+                "RPC", "Port", "Protocol", "Storage", "Essentials", nioCore,
                 nioPosix, nioEmbedded, protobuf, logging, hashTrees,
             ], swiftSettings: settings),
         .testTarget(
@@ -248,15 +253,14 @@ let package = Package(
             dependencies: [
                 "Node", "Controller", "Metadata", "Replication", "Groups", "Configuration", "Raft",
                 "Quorum", "RPC", "Port", "Protocol", "KafkaWire", "Records", "Storage",
-                "Coordination", "Transactions", "Essentials", "Telemetry", "TestSupport",
-                nioCore,
+                "Coordination", "Transactions", "Essentials", "TestSupport", nioCore,
                 nioPosix, nioEmbedded, protobuf, logging, hashTrees,
             ], swiftSettings: settings),
         .testTarget(
             name: "MillraceTests",
             dependencies: [
                 "Millrace", "Essentials", "Records", "Storage", "RPC", "Port", "Protocol", "Groups",
-                "Coordination", nioCore, nioPosix, protobuf, logging,
+                "Coordination", "SimulationSupport", nioCore, nioPosix, protobuf, logging,
             ], swiftSettings: settings),
         .testTarget(
             name: "ClusterTests", dependencies: ["CommandLine", "Millrace", nioCore],

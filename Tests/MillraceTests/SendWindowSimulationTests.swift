@@ -2,6 +2,7 @@ internal import Essentials
 internal import Foundation
 internal import NIOCore
 internal import Records
+internal import SimulationSupport
 internal import Storage
 internal import Testing
 
@@ -9,12 +10,8 @@ internal import Testing
 
 /// One partition's window against leaders that die, lose answers, refuse batches and get requests late.
 @Suite struct SendWindowSimulationTests {
-    /// `SEEDS=20000` looks for longer, and `SEED=17` runs one of them.
     @Test func everyBatchIsInTheLogOnceAndInOrderWhateverFails() throws {
-        let environment = ProcessInfo.processInfo.environment
-        let count = environment["SEEDS"].flatMap { UInt64($0) } ?? 100
-        let seeds = environment["SEED"].flatMap { UInt64($0) }.map { $0..<($0 + 1) } ?? 0..<count
-        for seed in seeds {
+        for seed in Seeds.chosen(usually: 100) {
             var world = try ProducerWorld(seed: seed)
             let complaint = world.run()
             #expect(complaint == nil, "seed \(seed)")

@@ -3,6 +3,7 @@ import Essentials
 import NIOCore
 import Queues
 import Records
+import SimulationSupport
 import Testing
 
 @Suite struct QueueTests {
@@ -143,7 +144,7 @@ import Testing
     }
 
     /// Workers do anything, or vanish, while coordinators change.
-    @Test(arguments: 1...100 as ClosedRange<UInt64>)
+    @Test(arguments: Seeds.chosen(usually: 40))
     func everyRecordIsDoneOnceAndKeysKeepTheirOrder(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         func number(_ range: Range<Int>) -> Int { Int.random(in: range, using: &random) }

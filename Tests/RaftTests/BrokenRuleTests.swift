@@ -5,23 +5,19 @@
 
     /// The simulator must notice, within a bounded number of seeds, when any rule is broken that can be
     /// switched off.
-    ///
-    /// `RAFT_RULE_SEEDS` sets how many, and asks which rules do harm: that is, lead to lost or
-    /// differing records or a stale read, not just to a step that must not be taken.
     @Suite(.serialized) struct BrokenRuleTests {
-        private static let limit =
-            ProcessInfo.processInfo.environment["RAFT_RULE_SEEDS"].flatMap { UInt64($0) } ?? 600
-        private static var isLong: Bool {
-            ProcessInfo.processInfo.environment["RAFT_RULE_SEEDS"] != nil
-        }
+        private static let limit: UInt64 = 600
 
         @Test(arguments: BrokenRule.allCases) func brokenRuleIsFound(rule: BrokenRule) {
             let seed = firstSeed("broken rule \(rule)") { Simulator(seed: $0, brokenRule: rule) }
             #expect(seed != nil, "\(rule) is not found in \(Self.limit) seeds")
         }
 
-        /// Tells whether the faults are heavy enough to bring out the harm that a broken rule does.
-        @Test(.enabled(if: isLong), arguments: BrokenRule.allCases)
+        /// Tells whether the faults are heavy enough to bring out the harm that a broken rule does: lost or differing records
+        /// or a stale read, not just a step that must not be taken. It only prints, so it runs only if `HARM=1` asks for it.
+        @Test(
+            .enabled(if: ProcessInfo.processInfo.environment["HARM"] != nil),
+            arguments: BrokenRule.allCases)
         func brokenRuleDoesHarm(rule: BrokenRule) {
             _ = firstSeed("harm of \(rule)") {
                 let simulator = Simulator(seed: $0, brokenRule: rule)

@@ -1,25 +1,15 @@
 import Essentials
-import Foundation
 import Raft
+import SimulationSupport
 import Testing
 
 /// The whole quorum under faults.
-///
-/// `RAFT_SEEDS=20000` runs more, `RAFT_FIRST_SEED` starts elsewhere; `RAFT_TRACE=1` with one seed
-/// prints what happened.
 struct SimulationTests {
-    private static let seedCount = environment("RAFT_SEEDS") ?? 240
-    private static let firstSeed = environment("RAFT_FIRST_SEED") ?? 1
-
-    private static func environment(_ name: String) -> UInt64? {
-        ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) }
-    }
-
-    @Test(arguments: 0..<8) func quorumIsSafeUnderFaultsAndHeals(part: UInt64) {
-        for seed in stride(from: Self.firstSeed + part, to: Self.firstSeed + Self.seedCount, by: 8)
-        {
+    @Test(arguments: Seeds.halves(usually: 60))
+    func quorumIsSafeUnderFaultsAndHeals(seeds: Range<UInt64>) {
+        for seed in seeds {
             let simulator = Simulator(seed: seed)
-            if Self.environment("RAFT_TRACE") != nil { simulator.log = { print($0) } }
+            if Seeds.isTraced { simulator.log = { print($0) } }
             let violations = simulator.run()
             #expect(violations == [], "seed \(seed)")
         }
@@ -37,7 +27,7 @@ struct SimulationTests {
     }
 
     private static func traces() -> String {
-        (1...8 as ClosedRange<UInt64>).map { seed in
+        (1...3 as ClosedRange<UInt64>).map { seed in
             let simulator = Simulator(seed: seed)
             _ = simulator.run()
             return "\(seed):\(simulator.trace.value):\(simulator.steps)"

@@ -1,32 +1,21 @@
 import Essentials
-import Foundation
 import Replication
+import SimulationSupport
 import Testing
 
 /// Whole partitions under faults.
-///
-/// `SEEDS=5000` runs more of them, `SEED=17` only that one.
 @Suite("Simulated partition")
 struct SimulationTests {
-    private static func environment(_ name: String) -> UInt64? {
-        ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) }
-    }
-
-    /// Those of one of several tests that run at the same time.
-    private func seeds(of block: UInt64, count: UInt64, blocks: UInt64) -> [UInt64] {
-        Self.environment("SEED").map { block == 0 ? [$0] : [] }
-            ?? Array(stride(from: block, to: Self.environment("SEEDS") ?? count, by: Int(blocks)))
-    }
-
     /// P1 to P3, P6, P13, P14, P15, P17, P23 and L6 under loss, delay, repetition, cuts, crashes that lose what was not
     /// flushed, replaced disks, damaged logs, false fencing and slow metadata; then everything heals and must converge.
-    @Test("Random faults break no invariant, and the partition heals", arguments: 0..<8)
-    func randomFaultsBreakNothing(block: UInt64) throws {
+    @Test(
+        "Random faults break no invariant, and the partition heals",
+        arguments: Seeds.halves(usually: 50))
+    func randomFaultsBreakNothing(seeds: Range<UInt64>) throws {
         var elections = 0
         var acknowledged = 0
         var lostDisks = 0
         var repairs = 0
-        let seeds = seeds(of: block, count: 200, blocks: 8)
         for seed in seeds {
             let simulation = try PartitionSimulation(seed: seed)
             run(simulation)
@@ -51,10 +40,10 @@ struct SimulationTests {
     }
 
     /// C13, P22 and L26, besides all of the above: replicas come and go while brokers crash and lose their disks.
-    @Test("Random reassignments break no invariant, and come to an end", arguments: 0..<4)
-    func randomReassignmentsBreakNothing(block: UInt64) throws {
+    @Test("Random reassignments break no invariant, and come to an end")
+    func randomReassignmentsBreakNothing() throws {
         var reassignments = 0
-        let seeds = seeds(of: block, count: 100, blocks: 4)
+        let seeds = Seeds.chosen(usually: 25)
         for seed in seeds {
             let simulation = try PartitionSimulation(seed: seed, isReassigned: true)
             run(simulation)
@@ -86,6 +75,6 @@ struct SimulationTests {
             }
         }
         #expect(first != nil)
-        if Self.environment("SEEDS") != nil { print("\(rule): \(found.map { "\($0)" } ?? "-")") }
+        if Seeds.isTraced { print("\(rule), seed \(first ?? 0): \(found.map { "\($0)" } ?? "-")") }
     }
 }

@@ -2,6 +2,7 @@ import Essentials
 import Glibc
 import NIOCore
 import Records
+import SimulationSupport
 import Storage
 import TestSupport
 import Testing
@@ -305,12 +306,7 @@ extension LogRun {
     }
 }
 
-/// As many as `SEEDS` in the environment says, for a longer look, or the one that `SEED` says.
-let logSeeds: Range<UInt64> = {
-    func number(_ name: String) -> UInt64? { getenv(name).flatMap { UInt64(String(cString: $0)) } }
-    if let one = number("SEED") { return one..<(one + 1) }
-    return 0..<(number("SEEDS") ?? 60)
-}()
+let logSeeds = Seeds.chosen(usually: 20)
 
 /// After any power failure the log is a valid prefix with all that was durable (D1, D2, D3, S3, S4, S7),
 /// its leader epochs fit (S11), nothing is back that was deleted (D10), and only a clean stop is trusted

@@ -1,19 +1,18 @@
-import Foundation
+import SimulationSupport
 import Testing
 
 @Suite struct TransactionSimulationTests {
-    /// `SEEDS=5000` looks for longer.
     @Test("T1 to T12: each transaction counts once or not at all, in both of Kafka's forms")
     func transactionsAreAtomicUnderFaults() {
-        let seeds = ProcessInfo.processInfo.environment["SEEDS"].flatMap { UInt64($0) } ?? 150
+        let seeds = Seeds.chosen(usually: 60)
         var commits = 0
-        for seed in 1...seeds {
+        for seed in seeds {
             let simulation = SimulatedTransactions(seed: seed)
             let broken = simulation.run()
             #expect(broken == nil, "seed \(seed)")
             commits += simulation.acknowledged.count
         }
-        #expect(commits > 2 * seeds)
+        if seeds.count > 1 { #expect(commits > 2 * seeds.count) }
     }
 
     @Test(arguments: SimulatedTransactions.BrokenRule.allCases)

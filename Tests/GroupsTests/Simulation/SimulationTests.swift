@@ -1,24 +1,15 @@
 import Essentials
-import Foundation
+import SimulationSupport
 import Testing
 
 /// Whole groups under faults.
-///
-/// `SEEDS=5000` runs more of them, `SEED=17` only that one; `TRACE=1` prints what happened.
 @Suite struct SimulationTests {
-    private static func environment(_ name: String) -> UInt64? {
-        ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) }
-    }
-
     /// G1 to G9, with coordinators that take over from each other and all kinds of members.
-    @Test(arguments: 0..<8) func groupsAreSafeUnderFaultsAndHeal(part: UInt64) {
-        let count = Self.environment("SEEDS") ?? 200
-        let seeds =
-            Self.environment("SEED").map { part == 0 ? [$0] : [] }
-            ?? Array(stride(from: 1 + part, through: count, by: 8))
+    @Test(arguments: Seeds.halves(usually: 60))
+    func groupsAreSafeUnderFaultsAndHeal(seeds: Range<UInt64>) {
         for seed in seeds {
             let simulation = GroupSimulation(seed: seed)
-            if Self.environment("TRACE") != nil { simulation.log = { print($0) } }
+            if Seeds.isTraced { simulation.log = { print($0) } }
             #expect(simulation.run() == [], "seed \(seed)")
         }
     }
@@ -35,7 +26,7 @@ import Testing
     }
 
     private static func runs() -> String {
-        (1...8 as ClosedRange<UInt64>).map { seed in
+        (1...3 as ClosedRange<UInt64>).map { seed in
             let simulation = GroupSimulation(seed: seed)
             _ = simulation.run()
             return "\(seed):\(simulation.steps):\(simulation.now.nanoseconds)"

@@ -1,0 +1,28 @@
+import Foundation
+
+/// Chooses the seeds of every test that makes random runs, by the same variables of the environment.
+///
+/// `SEED=17` runs that seed alone, `SEEDS=5000` so many, and `LONG=1`, which `Deploy/test --long` sets, ten times as many as
+/// usual.
+package enum Seeds {
+    package static let isLong = ProcessInfo.processInfo.environment["LONG"] != nil
+    /// `TRACE=1` asks simulations to print all that happens.
+    package static let isTraced = ProcessInfo.processInfo.environment["TRACE"] != nil
+
+    /// The seeds of a test that usually makes `count` runs.
+    package static func chosen(usually count: UInt64) -> Range<UInt64> {
+        if let one = number("SEED") { return one..<(one + 1) }
+        return 1..<(1 + (number("SEEDS") ?? (isLong ? 10 * count : count)))
+    }
+
+    /// The same seeds in two halves, as the arguments of a test whose cases run at the same time.
+    package static func halves(usually count: UInt64) -> [Range<UInt64>] {
+        let all = chosen(usually: count)
+        let middle = all.lowerBound + UInt64(all.count / 2)
+        return [all.lowerBound..<middle, middle..<all.upperBound].filter { !$0.isEmpty }
+    }
+
+    private static func number(_ name: String) -> UInt64? {
+        ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) }
+    }
+}
