@@ -1,5 +1,6 @@
 import ArgumentParser
 import Essentials
+import Glibc
 import NIOCore
 import Records
 import Storage
@@ -34,6 +35,12 @@ struct LogDumpCommand: ParsableCommand {
     func run() throws {
         var isSound = true
         for file in files {
+            // Otherwise a name that was mistyped is taken for a file that does not belong into a log.
+            guard access(file, F_OK) == 0 else {
+                isSound = false
+                finding(file, systemMessage(errno))
+                continue
+            }
             do throws(LogError) {
                 if file.hasSuffix(".log") {
                     if try !dump(file) { isSound = false }
