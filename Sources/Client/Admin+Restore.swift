@@ -117,7 +117,7 @@ extension Admin {
 
     /// Lets a replica that has lost its records use a log that its broker has set aside.
     ///
-    /// Use this when no other replica has the records, and the broker cannot tell which topic the log belongs
+    /// Use this when no other replica has the records, and the broker can't tell which topic the log belongs
     /// to.
     /// - Throws: `INVALID_REQUEST` when the replica has records.
     public func useStrayLog(_ log: StrayLogDescription) async throws(MillraceError) {

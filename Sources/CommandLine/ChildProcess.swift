@@ -60,7 +60,7 @@ enum ChildProcess {
         var pid: pid_t = 0
         let result = posix_spawn(&pid, executable, &actions, &attributes, words, environ)
         guard result == 0 else {
-            throw CommandFailure("cannot start \(executable): \(systemMessage(result))")
+            throw CommandFailure("can't start \(executable): \(systemMessage(result))")
         }
         return pid
     }

@@ -58,7 +58,7 @@ struct LineReader {
                 return start < end
             }
             guard errno == EINTR || errno == EAGAIN else {
-                throw CommandFailure("cannot read the input: \(systemMessage(errno))")
+                throw CommandFailure("can't read the input: \(systemMessage(errno))")
             }
         }
     }

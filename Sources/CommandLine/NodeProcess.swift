@@ -65,7 +65,7 @@ struct NodeProcess {
                 StandardOutput.announce("\(name) is ready on \(configuration.listener)")
             case .failed(let error):
                 await node.stop()
-                throw CommandFailure("\(name) cannot start: \(oneLine(error))")
+                throw CommandFailure("\(name) can't start: \(oneLine(error))")
             case .broke(let error):
                 starting.cancel()
                 await node.stop()
@@ -152,7 +152,7 @@ struct NodeProcess {
 
 /// Asks the system whether a port can be listened on.
 enum PortProbe {
-    /// Whether another process listens on this address; `false` where that cannot be told.
+    /// Whether another process listens on this address; `false` where that can't be told.
     static func isTaken(_ endpoint: Endpoint) -> Bool {
         guard
             let address = try? SocketAddress.makeAddressResolvingHost(

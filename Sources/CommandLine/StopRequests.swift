@@ -23,7 +23,7 @@ enum StopRequests {
     ) {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else {
-            printError("millrace: cannot make a pipe: \(systemMessage(errno))")
+            printError("millrace: can't make a pipe: \(systemMessage(errno))")
             _exit(1)
         }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }

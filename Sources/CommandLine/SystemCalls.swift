@@ -34,7 +34,7 @@ func detachThread(_ body: @escaping @Sendable () -> Void) {
             return nil
         }, argument)
     guard result == 0 else {
-        fatalError("cannot start a thread: \(systemMessage(result))")
+        fatalError("can't start a thread: \(systemMessage(result))")
     }
     pthread_detach(thread)
 }
@@ -43,7 +43,7 @@ func detachThread(_ body: @escaping @Sendable () -> Void) {
 func readText(of path: String) throws(CommandFailure) -> String {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else {
-        throw CommandFailure("cannot read \(path): \(systemMessage(errno))")
+        throw CommandFailure("can't read \(path): \(systemMessage(errno))")
     }
     defer { close(descriptor) }
     var content: [UInt8] = []
@@ -54,7 +54,7 @@ func readText(of path: String) throws(CommandFailure) -> String {
         if count > 0 {
             content += piece[..<count]
         } else if errno != EINTR {
-            throw CommandFailure("cannot read \(path): \(systemMessage(errno))")
+            throw CommandFailure("can't read \(path): \(systemMessage(errno))")
         }
     }
 }
@@ -64,13 +64,13 @@ func writeAtomically(_ text: String, to path: String) throws(CommandFailure) {
     let temporary = path + ".tmp"
     let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
     guard descriptor >= 0 else {
-        throw CommandFailure("cannot create \(temporary): \(systemMessage(errno))")
+        throw CommandFailure("can't create \(temporary): \(systemMessage(errno))")
     }
     let failure = writeAll(Array(text.utf8), to: descriptor)
     close(descriptor)
-    if let failure { throw CommandFailure("cannot write \(temporary): \(systemMessage(failure))") }
+    if let failure { throw CommandFailure("can't write \(temporary): \(systemMessage(failure))") }
     guard rename(temporary, path) == 0 else {
-        throw CommandFailure("cannot rename \(temporary): \(systemMessage(errno))")
+        throw CommandFailure("can't rename \(temporary): \(systemMessage(errno))")
     }
 }
 
@@ -80,7 +80,7 @@ func makeDirectories(_ path: String) throws(CommandFailure) {
     for component in path.split(separator: "/") {
         made += component
         if mkdir(made, 0o755) != 0, errno != EEXIST {
-            throw CommandFailure("cannot make the directory \(made): \(systemMessage(errno))")
+            throw CommandFailure("can't make the directory \(made): \(systemMessage(errno))")
         }
         made += "/"
     }

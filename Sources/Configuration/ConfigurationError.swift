@@ -33,7 +33,7 @@ extension ConfigurationError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .unreadableFile(let path, let reason):
-            "\(path): cannot read the configuration: \(reason); give an existing file with --config"
+            "\(path): can't read the configuration: \(reason); give an existing file with --config"
         case .malformed(let origin, let text):
             "\(origin): '\(text.prefix(80))' is not a setting; write key=value"
         case .unknownKey(let key, let origin, let nearest?):
@@ -43,7 +43,7 @@ extension ConfigurationError: CustomStringConvertible {
         case .duplicateKey(let key, let origin, let firstLine):
             "\(origin): '\(key)' was already set in line \(firstLine); remove one of the two"
         case .invalidValue(let value, let key, let origin, let expected):
-            "\(origin): \(key) cannot be '\(value.prefix(80))'; use \(expected)"
+            "\(origin): \(key) can't be '\(value.prefix(80))'; use \(expected)"
         case .missingKey(let key, let fix):
             "\(key) is not set; \(fix)"
         case .contradiction(let origin, let problem, let fix):

@@ -13,7 +13,7 @@ extension MetadataRecord {
             return try wire.serializedBytes()
         } catch {
             // Encoding fails only for missing proto2 fields and for messages past 2 GiB.
-            invariant(false, "cannot encode \(self): \(error)")
+            invariant(false, "can't encode \(self): \(error)")
             return []
         }
     }

@@ -77,7 +77,7 @@ package final class TLSContext: Sendable {
             guard let path else { return nil }
             guard let data = FileManager.default.contents(atPath: path) else {
                 throw Failure(
-                    .invalidConfig, "cannot read \(path); check its name and its permissions")
+                    .invalidConfig, "can't read \(path); check its name and its permissions")
             }
             return Array(data)
         }

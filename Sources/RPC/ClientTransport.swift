@@ -340,11 +340,11 @@ final class ClientTransport: @unchecked Sendable {
         guard case .connecting = state else { return }
         let isRefused = Self.isRefused(error)
         let reason = isRefused ? "connection refused; is the node running?" : "\(error)"
-        logger.debug("cannot connect", metadata: ["to": "\(address)", "reason": "\(reason)"])
+        logger.debug("can't connect", metadata: ["to": "\(address)", "reason": "\(reason)"])
         backOff()
         var failure = Failure(
             status: .unavailable, code: .networkException,
-            "cannot connect to \(address): \(reason)", isUnprocessed: true)
+            "can't connect to \(address): \(reason)", isUnprocessed: true)
         failure.isConnectionRefused = isRefused
         failWaiting(failure)
     }

@@ -29,7 +29,7 @@ extension PayloadEncoding {
         }
     }
 
-    /// - Throws: `internalError`: when a message of this process cannot be written, this process is at fault.
+    /// - Throws: `internalError`: when a message of this process can't be written, this process is at fault.
     package func encode(_ message: some Message) throws(Failure) -> ByteBuffer {
         do {
             switch self {
@@ -43,7 +43,7 @@ extension PayloadEncoding {
         } catch {
             throw Failure(
                 status: .internalError, code: .unknownServerError,
-                "cannot write a \(type(of: message).protoMessageName): \(error)")
+                "can't write a \(type(of: message).protoMessageName): \(error)")
         }
     }
 

@@ -217,7 +217,7 @@ struct RouteTable: Sendable {
         return nil
     }
 
-    /// FNV-1a: the table never grows by a peer's doing, so collisions cannot be forced.
+    /// FNV-1a: the table never grows by a peer's doing, so collisions can't be forced.
     private static func hash(_ bytes: UnsafeRawBufferPointer) -> Int {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for byte in bytes {

@@ -181,7 +181,7 @@ package struct PartitionFollower: Sendable {
 
     private func truncation(for leaderEnd: EpochEnd, ownEnd: EpochEnd) -> Action {
         // Where we lack the leader's epoch, our newest older one ends at or before our next newer one:
-        // what lies above cannot be the leader's. The next fetch asks about that older epoch.
+        // what lies above can't be the leader's. The next fetch asks about that older epoch.
         let common = min(leaderEnd.endOffset, ownEnd.endOffset, logEndOffset)
         guard ownEnd.epoch != .none, common >= logStartOffset else {
             return .restart(at: min(leaderEnd.endOffset, logStartOffset))

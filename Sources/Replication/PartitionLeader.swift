@@ -203,7 +203,7 @@ package struct PartitionLeader: Sendable {
         return (.serve, consequences(now: now))
     }
 
-    /// Why the fetch cannot be served from its position; `nil` if the logs agree below it.
+    /// Why the fetch can't be served from its position; `nil` if the logs agree below it.
     private func disagreement(
         with fetch: FollowerFetch, epochEnd: (LeaderEpoch) -> EpochEnd
     ) -> FetchVerdict? {

@@ -177,7 +177,7 @@ package struct FileError: Error, Hashable, Sendable {
 
 extension FileError: CustomStringConvertible {
     package var description: String {
-        "cannot \(operation) \(path): \(String(cString: strerror(code)))"
+        "can't \(operation) \(path): \(String(cString: strerror(code)))"
     }
 }
 

@@ -277,7 +277,7 @@ package final class LogCopy {
         }
         guard var metadata = try source.metadata(of: folder.name) else {
             throw .unexpectedFile(
-                "\(sourcePath)/\(PartitionMetadata.fileName)", reason: "cannot be read")
+                "\(sourcePath)/\(PartitionMetadata.fileName)", reason: "can't be read")
         }
         checkpoint.hasProducers = log.hasProducers
         try source.closeLog(log)

@@ -79,7 +79,7 @@ extension LogError: CustomStringConvertible {
         case .notContiguous(let expected, let found):
             "batches start at offset \(found), but the log ends at \(expected)"
         case .epochFell(let old, let new):
-            "a batch of leader epoch \(new) cannot follow one of \(old)"
+            "a batch of leader epoch \(new) can't follow one of \(old)"
         case .epochTooNew(let epoch, let limit):
             "a batch of leader epoch \(epoch) came from the leader of \(limit)"
         case .inUse(let directory):

@@ -250,7 +250,7 @@ extension MetaPropertiesError: CustomStringConvertible {
             "\(path) is damaged (\(reason.prefix(60))); `millrace storage restore` with this node's "
                 + "configuration writes it again"
         case .failed(let path, let doing, let code):
-            "cannot \(doing) \(path): \(systemMessage(code)); \(Self.fix(code))"
+            "can't \(doing) \(path): \(systemMessage(code)); \(Self.fix(code))"
         }
     }
 

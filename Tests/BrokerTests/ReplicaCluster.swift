@@ -42,7 +42,7 @@ final class ReplicaCluster: Sendable {
         var deaf: Set<NodeID> = []
         /// What the deaf have missed.
         var missed: [NodeID: [MetadataRecord]] = [:]
-        /// Pairs of which the first cannot reach the second.
+        /// Pairs of which the first can't reach the second.
         var cuts: Set<[NodeID]> = []
         var registrations: Int64 = 0
         /// What a broker that starts finds in the log.

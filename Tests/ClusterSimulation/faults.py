@@ -208,7 +208,7 @@ class Faults:
         """A controller whose log or only snapshot has rotted does not start, and asks the operator for a new disk."""
         process = self.cluster.nodes[node]
         if (node not in self.cluster.down and process.exit_code == 1
-                and "cannot start: " in process.messages() and " is damaged" in process.messages()):
+                and "can't start: " in process.messages() and " is damaged" in process.messages()):
             self._new_disk(None, node, 0)
         else:
             self.cluster.later(0.5, lambda: self.replace_when_asked(node))

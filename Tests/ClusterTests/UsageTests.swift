@@ -154,7 +154,7 @@ extension ClusterTests {
             let full = try await RunningProcess.run(
                 "/bin/sh", ["-c", "'\(Cluster.binary)' \(command) >/dev/full"], in: directory)
             #expect(full.exitCode == 1)
-            #expect(full.errors.contains("cannot write the output"), "\(full.errors)")
+            #expect(full.errors.contains("can't write the output"), "\(full.errors)")
             // A reader who has had enough is none.
             let cut = try await RunningProcess.run(
                 "/bin/sh", ["-c", "'\(Cluster.binary)' \(command) | true"], in: directory)

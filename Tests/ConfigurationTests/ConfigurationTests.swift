@@ -235,7 +235,7 @@ private func complaint(
         let parts = setting.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         #expect(
             complaint(setting + "\n")
-                == "a.properties:1: \(parts[0]) cannot be '\(parts[1])'; use \(expected)")
+                == "a.properties:1: \(parts[0]) can't be '\(parts[1])'; use \(expected)")
     }
 
     @Test func aLineWithoutAValueAndASettingGivenTwiceAreRefused() {

@@ -39,7 +39,7 @@ enum BenchHarm: Sendable, Hashable {
         }
         let now = SystemClock.now
         guard kill(pid, number) == 0 else {
-            throw CommandFailure("cannot signal process \(pid): \(systemMessage(errno))")
+            throw CommandFailure("can't signal process \(pid): \(systemMessage(errno))")
         }
         return now
     }

@@ -92,7 +92,7 @@ struct DevCommand: AsyncParsableCommand {
 
     private func absolutePath(_ path: String) throws(CommandFailure) -> String {
         guard let resolved = realpath(path, nil) else {
-            throw CommandFailure("cannot use \(path): \(systemMessage(errno))")
+            throw CommandFailure("can't use \(path): \(systemMessage(errno))")
         }
         defer { free(resolved) }
         return String(cString: resolved)
@@ -103,7 +103,7 @@ struct DevCommand: AsyncParsableCommand {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else {
             throw CommandFailure(
-                "cannot write to \(directory): \(systemMessage(errno)); "
+                "can't write to \(directory): \(systemMessage(errno)); "
                     + "choose another directory with --data")
         }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {

@@ -158,7 +158,7 @@ struct DevSupervisor {
         }
         let attempts = restarts[node.id, default: 0]
         restarts[node.id] = attempts + 1
-        // 0.1 s at first, doubling to 12.8 s, so that a node that cannot run is not started without pause.
+        // 0.1 s at first, doubling to 12.8 s, so that a node that can't run is not started without pause.
         events.yield(
             .startAgain(node: node.id), after: .milliseconds(100 << min(attempts, 7)))
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import func Essentials.counted
 import Millrace
 
 /// `millrace group reset-offsets`: where a group goes on.

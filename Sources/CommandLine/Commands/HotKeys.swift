@@ -1,3 +1,4 @@
+import func Essentials.counted
 import Millrace
 import NIOCore
 

@@ -18,7 +18,7 @@ enum LogRotation {
         let temporary = path + ".tmp"
         let copy = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard copy >= 0 else {
-            throw CommandFailure("cannot create \(temporary): \(systemMessage(errno))")
+            throw CommandFailure("can't create \(temporary): \(systemMessage(errno))")
         }
         defer { close(copy) }
         var bytes = [UInt8](repeating: 0, count: 1 << 20)
@@ -28,11 +28,11 @@ enum LogRotation {
             guard count > 0 else { break }
             if let code = writeAll(Array(bytes[..<count]), to: copy) {
                 unlink(temporary)
-                throw CommandFailure("cannot write \(temporary): \(systemMessage(code))")
+                throw CommandFailure("can't write \(temporary): \(systemMessage(code))")
             }
         }
         guard ftruncate(log, 0) == 0, rename(temporary, path + ".old") == 0 else {
-            throw CommandFailure("cannot put \(path) aside: \(systemMessage(errno))")
+            throw CommandFailure("can't put \(path) aside: \(systemMessage(errno))")
         }
     }
 }

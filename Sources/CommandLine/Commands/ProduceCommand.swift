@@ -174,7 +174,7 @@ struct ProduceCommand: AsyncParsableCommand {
     ) async throws {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
-            throw CommandFailure("cannot open \(path): \(systemMessage(errno))")
+            throw CommandFailure("can't open \(path): \(systemMessage(errno))")
         }
         defer { close(descriptor) }
         var content = LineReader(descriptor, separator: [])

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace topic restore`: topics whose logs brokers have set aside are made again.

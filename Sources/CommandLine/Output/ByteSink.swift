@@ -61,6 +61,6 @@ func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int32? {
 extension CommandFailure {
     /// Standard output did not take what was written to it.
     static func unwritable(_ code: Int32) -> CommandFailure {
-        CommandFailure("cannot write the output: \(systemMessage(code))")
+        CommandFailure("can't write the output: \(systemMessage(code))")
     }
 }

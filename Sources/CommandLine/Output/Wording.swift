@@ -1,11 +1,7 @@
+import Essentials
 import Millrace
 
 // How every command words counts, sizes, lists and errors. `ClockText` does the same for times.
-
-/// Such as "1 partition" and "2 partitions".
-func counted(_ count: some BinaryInteger, _ noun: String, plural: String? = nil) -> String {
-    "\(count) \(count == 1 ? noun : plural ?? noun + "s")"
-}
 
 /// Such as "1,2,3" for a cell of a table, and "-" if the list is empty.
 func idList(_ ids: [some CustomStringConvertible]) -> String {

@@ -92,7 +92,7 @@ final class BrokerMetadata: QuorumListener, @unchecked Sendable {
     /// Ends the copy: what is published stays, nothing comes after it, and nobody waits in vain.
     func fail(_ error: any Error, at offset: Offset) {
         logger.critical(
-            "cannot apply the metadata log",
+            "can't apply the metadata log",
             metadata: ["offset": "\(offset)", "error": "\(error)"])
         failure = error
         onFailure?(error)

@@ -236,7 +236,7 @@ final class LogCleaner: @unchecked Sendable {
             state.status.failedRuns += 1
         }
         logger.error(
-            "cannot compact a log, trying again in five minutes",
+            "can't compact a log, trying again in five minutes",
             metadata: ["partition": "\(replica.name)", "error": "\(error)"])
     }
 

@@ -173,7 +173,7 @@ final class PartitionFeed: @unchecked Sendable {
         if !hasFailed {
             hasFailed = true
             replica.environment.logger.error(
-                "cannot read committed records for a coordinator, trying again",
+                "can't read committed records for a coordinator, trying again",
                 metadata: [
                     "partition": "\(replica.name)", "offset": "\(position)", "error": "\(error)",
                 ])

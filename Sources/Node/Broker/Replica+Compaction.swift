@@ -28,7 +28,7 @@ extension Replica {
             storageFailed(error)
             guard self.log != nil else { return nil }
             environment.logger.warning(
-                "cannot close a segment for compaction, trying again later",
+                "can't close a segment for compaction, trying again later",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
         }
         // Only durable records take the place of others, and the topic may have no other reason to flush.
@@ -48,7 +48,7 @@ extension Replica {
         } catch {
             storageFailed(error)
             environment.logger.error(
-                "cannot put a compacted segment in place, trying again later",
+                "can't put a compacted segment in place, trying again later",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
             return nil
         }

@@ -347,7 +347,7 @@ extension ReplicaManager {
         replica.failedOpenings += 1
         if replica.failedOpenings == 1 {
             logger.error(
-                "cannot cut off what is damaged, trying again",
+                "can't cut off what is damaged, trying again",
                 metadata: ["partition": "\(replica.name)", "error": "\(failure)"])
         }
         replica.eventLoop.scheduleTask(in: Self.pause(after: replica.failedOpenings)) {

@@ -170,7 +170,7 @@ extension Replica {
         flushSoon()
     }
 
-    /// Calls `body` once everything below `end` is durable, or cannot become so in this role.
+    /// Calls `body` once everything below `end` is durable, or can't become so in this role.
     func whenDurable(to end: Offset, _ body: @escaping () -> Void) {
         flushes.wait(for: end, body)
     }

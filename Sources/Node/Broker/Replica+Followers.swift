@@ -40,7 +40,7 @@ struct FollowerAnswer: Sendable {
 }
 
 extension Replica {
-    /// Takes note of what a follower says of itself; an answer only if it cannot simply be served.
+    /// Takes note of what a follower says of itself; an answer only if it can't simply be served.
     func followerFetched(_ fetch: FollowerFetch) -> FollowerAnswer? {
         eventLoop.preconditionInEventLoop()
         guard let log, let leader else {
@@ -114,7 +114,7 @@ extension Replica {
         } catch {
             storageFailed(error, readingAt: fetch.position)
             environment.logger.debug(
-                "cannot read for a follower",
+                "can't read for a follower",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
             var failure = FollowerAnswer.failure(id, fetch, error.code)
             // Where to start anew, should the offset be out of range.

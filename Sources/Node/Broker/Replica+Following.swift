@@ -105,7 +105,7 @@ extension Replica {
         let verdict = storageFailed(error)
         // A full disk is logged when it becomes full.
         if offlineReason == nil, verdict != .noRoom {
-            complain("cannot replicate, trying again", "\(error)")
+            complain("can't replicate, trying again", "\(error)")
         }
         return verdict
     }

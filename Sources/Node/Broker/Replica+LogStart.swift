@@ -173,7 +173,7 @@ extension Replica {
             } catch {
                 // The next start finishes it.
                 environment.logger.error(
-                    "cannot \(what) old segments",
+                    "can't \(what) old segments",
                     metadata: ["partition": "\(name)", "error": "\(error)"])
             }
         }

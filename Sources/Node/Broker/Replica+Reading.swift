@@ -137,7 +137,7 @@ extension Replica {
             "\(name) is in leader epoch \(epoch) here, and \(known) is not known yet; try again")
     }
 
-    /// Why this replica cannot do what only a leader can.
+    /// Why this replica can't do what only a leader can.
     func unavailable() -> Failure {
         if let offlineReason {
             return Failure(

@@ -52,7 +52,7 @@ extension Replica {
             if !log.isOutdated(survey) { storageFailed(error) }
             guard offlineReason == nil else { return }
             environment.logger.warning(
-                "cannot tell what is too old, trying again later",
+                "can't tell what is too old, trying again later",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
         }
     }

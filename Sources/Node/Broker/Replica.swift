@@ -112,7 +112,7 @@ final class Replica: @unchecked Sendable {
         if case .following(let follower) = phase.role { follower } else { nil }
     }
 
-    /// Why the replica cannot be used; `nil` if it can.
+    /// Why the replica can't be used; `nil` if it can.
     var offlineReason: String? {
         if case .offline(let outage) = phase { outage.reason } else { nil }
     }
@@ -208,7 +208,7 @@ final class Replica: @unchecked Sendable {
         let role = phase.role
         phase = .offline(ReplicaOutage(reason: reason, place: place))
         environment.logger.error(
-            "replica offline: its log cannot be used",
+            "replica offline: its log can't be used",
             metadata: ["partition": "\(name)", "reason": "\(reason)"])
         end(role)
         reportOutage()

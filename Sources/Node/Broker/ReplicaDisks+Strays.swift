@@ -195,7 +195,7 @@ extension ReplicaDisks {
         do throws(LogError) {
             try body()
         } catch {
-            logger.error("cannot \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
+            logger.error("can't \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
         }
     }
 
@@ -245,7 +245,7 @@ extension ReplicaDisks {
                     hadRecords: directory.checkpoint(of: folder.name).highWatermark > 0))
         } catch {
             logger.error(
-                "cannot tell whose log this is",
+                "can't tell whose log this is",
                 metadata: ["path": "\(directory.path)/\(folder.name)", "error": "\(error)"])
             return .unreadable
         }
@@ -264,7 +264,7 @@ extension ReplicaDisks {
             }
         } catch {
             logger.error(
-                "cannot remove another copy of a log",
+                "can't remove another copy of a log",
                 metadata: ["path": "\(disk.directory.path)/\(folder.name)", "error": "\(error)"])
             // Without a mark of a clean stop nobody trusts what is there, should it turn up alone.
             disk.directory.health.fail("another copy of \(folder) can't be removed: \(error)")

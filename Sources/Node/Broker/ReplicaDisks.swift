@@ -183,7 +183,7 @@ final class ReplicaDisks: Sendable {
             // This process knows that they are deleted, and removing their files may make room.
             guard case .io(let cause) = error, cause.isOutOfSpace else { throw error }
             logger.warning(
-                "cannot note that logs are deleted",
+                "can't note that logs are deleted",
                 metadata: ["directory": "\(path)", "error": "\(error)"])
         }
         return (directory, folders)
@@ -393,7 +393,7 @@ final class ReplicaDisks: Sendable {
                 removeFiles(of: try disk.directory.deletedFolders(), on: disk)
             } catch {
                 logger.error(
-                    "cannot look for the files of deleted logs",
+                    "can't look for the files of deleted logs",
                     metadata: ["directory": "\(disk.directory.path)", "error": "\(error)"])
             }
         }
@@ -403,7 +403,7 @@ final class ReplicaDisks: Sendable {
     func removeFiles(of leftovers: [String], on disk: ReplicaDisk) {
         for (leftover, error) in disk.directory.removeDeleted(leftovers) {
             logger.error(
-                "cannot remove the files of a deleted log",
+                "can't remove the files of a deleted log",
                 metadata: ["path": "\(disk.directory.path)/\(leftover)", "error": "\(error)"])
         }
     }

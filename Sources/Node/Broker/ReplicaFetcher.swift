@@ -183,7 +183,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     private func lost(_ error: Failure) {
         if lostConnections == 0 {
             logger.warning(
-                "cannot fetch from the leader, trying again",
+                "can't fetch from the leader, trying again",
                 metadata: ["leader": "\(leader)", "error": "\(error)"])
         }
         hangUp()

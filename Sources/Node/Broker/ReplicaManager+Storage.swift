@@ -416,7 +416,7 @@ extension ReplicaManager {
         do throws(LogError) {
             try body()
         } catch {
-            logger.error("cannot \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
+            logger.error("can't \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
         }
     }
 }

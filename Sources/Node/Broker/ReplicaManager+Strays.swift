@@ -33,7 +33,7 @@ extension ReplicaManager {
                     try disks.replace(empty, in: folder, by: stray, of: replica.id.topic, on: disk)
                 } catch {
                     logger.error(
-                        "cannot use a log that was set aside",
+                        "can't use a log that was set aside",
                         metadata: ["path": "\(name)", "error": "\(error)"])
                 }
                 openings.end()

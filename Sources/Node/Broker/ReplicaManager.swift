@@ -81,7 +81,7 @@ final class ReplicaManager: @unchecked Sendable {
 
     /// Opens the log directories.
     ///
-    /// - Throws: `LogError` when a directory is another's, in use, or cannot be used at all.
+    /// - Throws: `LogError` when a directory is another's, in use, or can't be used at all.
     /// - Parameters:
     ///   - connectToLeader: opens the way to a broker that leads partitions.
     ///   - alterPartition: takes a request to the active controller.

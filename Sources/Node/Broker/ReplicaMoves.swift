@@ -214,7 +214,7 @@ extension ReplicaManager {
         } catch {
             // The next start finishes it.
             logger.error(
-                "cannot remove the files of a log that was moved",
+                "can't remove the files of a log that was moved",
                 metadata: ["path": "\(source.directory.path)/\(leftover)", "error": "\(error)"])
         }
     }

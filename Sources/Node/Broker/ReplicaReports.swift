@@ -151,7 +151,7 @@ final class ReplicaReports: @unchecked Sendable {
         case .failure(let error):
             if !isUnheard {
                 logger.warning(
-                    "cannot tell the controller which replicas are offline, trying again",
+                    "can't tell the controller which replicas are offline, trying again",
                     metadata: ["replicas": "\(words.count)", "error": "\(error)"])
             }
             isUnheard = true

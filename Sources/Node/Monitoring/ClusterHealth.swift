@@ -49,7 +49,7 @@ extension MetadataImage {
         guard !needed.isEmpty else { return .good }
         let shown = needed.prefix(3).joined(separator: ", ")
         return .bad(
-            reason: "\(needed.count) partition\(needed.count == 1 ? "" : "s") "
+            reason: "\(counted(needed.count, "partition")) "
                 + "(\(shown)\(needed.count > 3 ? ", ..." : "")) would have fewer in-sync replicas than "
                 + "min.insync.replicas without broker \(broker); wait until others have caught up, or "
                 + "give topics with a single replica more of them")

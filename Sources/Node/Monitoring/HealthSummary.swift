@@ -1,3 +1,5 @@
+import Essentials
+
 /// The most important thing to say of a cluster.
 package struct HealthSummary: Sendable, Equatable {
     /// What is known of a cluster that has an active controller.
@@ -116,9 +118,4 @@ package struct HealthSummary: Sendable, Equatable {
     private static func names(_ role: String, _ ids: [Int32]) -> String {
         "\(role)\(ids.count == 1 ? "" : "s") \(ids.map { "\($0)" }.joined(separator: ", "))"
     }
-}
-
-/// Such as "1 partition" and "2 partitions".
-func counted(_ count: Int, _ noun: String) -> String {
-    "\(count) \(noun)\(count == 1 ? "" : "s")"
 }

@@ -27,7 +27,7 @@ func exchange(_ bytes: [UInt8], port: Int) throws -> (answer: [UInt8], closed: B
     let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
     defer { close(descriptor) }
     guard withLoopback(port, { connect(descriptor, $0, $1) }) == 0 else {
-        throw RunningProcess.Failure(description: "cannot connect to port \(port)")
+        throw RunningProcess.Failure(description: "can't connect to port \(port)")
     }
     var limit = timeval(tv_sec: 5, tv_usec: 0)
     setsockopt(

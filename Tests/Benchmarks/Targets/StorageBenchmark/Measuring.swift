@@ -34,7 +34,7 @@ extension [Double] {
 func check<T: SignedInteger>(_ result: T, _ what: String) -> T {
     if result >= 0 { return result }
     FileHandle.standardError.write(
-        Data("cannot \(what): \(String(cString: strerror(errno)))\n".utf8))
+        Data("can't \(what): \(String(cString: strerror(errno)))\n".utf8))
     exit(1)
 }
 
