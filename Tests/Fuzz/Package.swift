@@ -80,6 +80,7 @@ let package = Package(
         fuzzer("FuzzGroups", ["Groups", "Coordination", "Essentials"]),
         fuzzer("FuzzKafkaWire", ["KafkaWire", "Essentials", nioCore]),
         fuzzer("FuzzLog", ["Storage", "Records", "Essentials", "TestSupport", nioCore]),
+        fuzzer("FuzzSearch", ["Records", "Essentials", nioCore]),
         fuzzer(
             "FuzzSnapshots",
             ["Quorum", "Raft", "Storage", "Records", "Essentials", "TestSupport", nioCore]),
