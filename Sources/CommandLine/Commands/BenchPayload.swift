@@ -1,3 +1,5 @@
+import Essentials
+
 /// Values to send: pieces of lines of JSON about orders, which compress as such lines do, lz4 to a third and zstd to a
 /// fifth.
 ///
@@ -11,7 +13,7 @@ struct BenchPayload {
 
     init(size: Int) {
         self.size = size
-        var generator = SystemRandomNumberGenerator()
+        var generator = SeededGenerator(seed: 1)
         var block: [UInt8] = []
         let count = max(Self.blockBytes, 2 * size)
         block.reserveCapacity(count + 512)
@@ -44,7 +46,7 @@ struct BenchPayload {
     }
 
     private static func appendOrder(
-        to block: inout [UInt8], _ generator: inout SystemRandomNumberGenerator
+        to block: inout [UInt8], _ generator: inout SeededGenerator
     ) {
         func add(_ text: StaticString) {
             block.append(
