@@ -37,14 +37,6 @@ static uint32_t tables[8][256];
 
 static bool uses_hardware = false;
 
-#if HARDWARE
-// The instruction takes three cycles, and one can start in each: so three runs of equal length are
-// computed side by side, then joined. To join means to carry a CRC past the zero bytes that stand
-// for the next run, which is linear: one table look-up a byte of the CRC.
-enum { LONG_RUN = 4096, SHORT_RUN = 256 };
-static uint32_t past_long[4][256];
-static uint32_t past_short[4][256];
-
 // The product of two polynomials, modulo POLYNOMIAL.
 static uint32_t multiply(uint32_t a, uint32_t b) {
     uint32_t product = 0;
@@ -55,13 +47,26 @@ static uint32_t multiply(uint32_t a, uint32_t b) {
     return product;
 }
 
-static void fill_past(uint32_t table[4][256], size_t zero_bytes) {
-    uint32_t power = 1u << 31;    // x^0
-    uint32_t square = 1u << 30;   // x^1, squared as often as there are bits
-    for (size_t exponent = zero_bytes * 8; exponent != 0; exponent >>= 1) {
-        if (exponent & 1) power = multiply(power, square);
-        square = multiply(square, square);
+// past_zeros[k] is x to the power of the number of bits in 2^k bytes.
+static uint32_t past_zeros[64];
+
+uint32_t millrace_crc32c_carry(uint32_t difference, size_t length) {
+    for (unsigned k = 0; length != 0; k++, length >>= 1) {
+        if (length & 1) difference = multiply(difference, past_zeros[k]);
     }
+    return difference;
+}
+
+#if HARDWARE
+// The instruction takes three cycles, and one can start in each: so three runs of equal length are
+// computed side by side, then joined. To join means to carry a CRC past the zero bytes that stand
+// for the next run, which is linear: one table look-up a byte of the CRC.
+enum { LONG_RUN = 4096, SHORT_RUN = 256 };
+static uint32_t past_long[4][256];
+static uint32_t past_short[4][256];
+
+static void fill_past(uint32_t table[4][256], size_t zero_bytes) {
+    uint32_t power = millrace_crc32c_carry(1u << 31, zero_bytes);
     for (unsigned k = 0; k < 4; k++) {
         for (uint32_t byte = 0; byte < 256; byte++) {
             table[k][byte] = multiply(byte << (8 * k), power);
@@ -126,6 +131,8 @@ __attribute__((constructor)) static void prepare(void) {
             tables[k][byte] = (before >> 8) ^ tables[0][before & 0xff];
         }
     }
+    past_zeros[0] = 1u << 23;  // x^8
+    for (unsigned k = 1; k < 64; k++) past_zeros[k] = multiply(past_zeros[k - 1], past_zeros[k - 1]);
 #if HARDWARE
     fill_past(past_long, LONG_RUN);
     fill_past(past_short, SHORT_RUN);

@@ -171,6 +171,26 @@ package struct RecordBatchHeader: Hashable, Sendable {
     ///
     /// The first 61 readable bytes are written over.
     mutating func seal(_ batch: inout ByteBuffer) {
+        writeFields(to: &batch)
+        crc = Self.checksum(of: batch, upTo: batch.readableBytes)
+        batch.setInteger(crc, at: batch.readerIndex + Position.crc)
+    }
+
+    /// Does what `seal` does for the batch that this header was read from, without going over its records again.
+    mutating func reseal(_ batch: inout ByteBuffer) {
+        let old = Self.checksum(of: batch, upTo: Self.size)
+        writeFields(to: &batch)
+        crc = CRC32C.checksum(
+            crc, replacing: old, by: Self.checksum(of: batch, upTo: Self.size),
+            restCount: batch.readableBytes - Self.size)
+        batch.setInteger(crc, at: batch.readerIndex + Position.crc)
+    }
+
+    private static func checksum(of batch: ByteBuffer, upTo end: Int) -> UInt32 {
+        batch.withUnsafeReadableBytes { CRC32C.checksum($0.part(Position.attributes..<end)) }
+    }
+
+    private mutating func writeFields(to batch: inout ByteBuffer) {
         let start = batch.readerIndex
         invariant(
             (Self.size...Int(Int32.max)).contains(batch.readableBytes),
@@ -188,10 +208,6 @@ package struct RecordBatchHeader: Hashable, Sendable {
         batch.setInteger(producerEpoch, at: start + Position.producerEpoch)
         batch.setInteger(baseSequence, at: start + Position.baseSequence)
         batch.setInteger(recordCount, at: start + Position.recordCount)
-        crc = batch.withUnsafeReadableBytes {
-            CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[Position.attributes...]))
-        }
-        batch.setInteger(crc, at: start + Position.crc)
     }
 
     /// Writes the two fields that the leader stamps, into the batch at `index` of `buffer`.

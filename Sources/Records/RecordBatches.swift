@@ -75,6 +75,6 @@ package enum RecordBatches {
         header.producerEpoch = producerEpoch
         header.baseSequence = baseSequence
         if isTransactional { header.attributes |= RecordBatchHeader.Attribute.transactional }
-        header.seal(&batch)
+        header.reseal(&batch)
     }
 }

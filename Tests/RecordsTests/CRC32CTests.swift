@@ -1,4 +1,5 @@
 import Essentials
+import NIOCore
 import Records
 import Testing
 
@@ -53,5 +54,20 @@ private func checksum(_ bytes: [UInt8]) -> UInt32 {
                 UnsafeRawBufferPointer(rebasing: bytes[cut...]), continuing: first)
             #expect(whole == CRC32C.checksum(bytes))
         }
+    }
+}
+
+@Test(arguments: [0, 1, 195, 4_096, 131_071, 1 << 20])
+func aBatchKeepsARightChecksumWhenItIsNumberedAgainAndAgain(valueBytes: Int) throws {
+    var builder = RecordBatchBuilder()
+    builder.append(key: nil, value: ByteBuffer(repeating: 7, count: valueBytes), timestamp: 5)
+    var batch = builder.finish(baseOffset: 0, compression: .none)
+    for sequence in [0, 1, Int32.max] {
+        RecordBatches.number(
+            &batch, producerID: 4_711, producerEpoch: 3, baseSequence: sequence,
+            isTransactional: sequence == 1)
+        let header = try RecordBatchHeader(batch, at: 0)
+        #expect(header.baseSequence == sequence)
+        try batch.withUnsafeReadableBytes { try header.checkCRC($0) }
     }
 }

@@ -13,4 +13,8 @@ uint32_t millrace_crc32c(uint32_t crc, const void *data, size_t length);
 /// The same, by table only: what runs where there is no such instruction.
 uint32_t millrace_crc32c_table(uint32_t crc, const void *data, size_t length);
 
+/// Given the exclusive or of two CRCs, returns what it is after both are continued over the same `length` bytes,
+/// whatever those are.
+uint32_t millrace_crc32c_carry(uint32_t difference, size_t length);
+
 #endif
