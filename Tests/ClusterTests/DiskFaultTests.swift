@@ -58,9 +58,10 @@ extension ClusterTests {
                 try file.close()
 
                 #expect(try await consume(cluster) == Array(0..<4_000))
-                try await eventually(within: .seconds(60), "another leads, and all are in sync") {
+                // The first leader takes over again soon after it is back in sync.
+                try await eventually(within: .seconds(60), "another has led, and all are in sync") {
                     let state = try await partition(cluster)
-                    return state.leader != leader && state.isr.count == 3
+                    return state.leaderEpoch > 0 && state.isr.count == 3
                 }
                 let verified = try await Cluster.run("log", "verify", folder, in: cluster.directory)
                 #expect(!verified.contains("damaged"), "\(verified)")
