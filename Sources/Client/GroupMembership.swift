@@ -240,7 +240,8 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
                 self.stepped()
             }
         case .release(let names):
-            tell(.revoked(names)) { self.release(names) }
+            // The commit with which the reader has finished these may still wait in the loop's queue, and must go first.
+            tell(.revoked(names)) { self.core.eventLoop.execute { self.release(names) } }
         }
     }
 
@@ -353,7 +354,7 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
 
     // MARK: The reader
 
-    private func readerMoved() {
+    func readerMoved() {
         if isAway, !buffer.isBusy, case .member = stay {
             isAway = false
             link.open()

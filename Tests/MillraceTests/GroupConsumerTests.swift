@@ -354,7 +354,14 @@ internal import Testing
                     (1...2).contains { !progress.isGiven($0) }
                 }
             }
-            try await first.commit()
+            // The worst order: the loop sees that the reader is done while the commit still waits in its queue.
+            let loop = first.core.eventLoop
+            let committed = loop.makePromise(of: Void.self)
+            try await loop.submit {
+                try first.enqueueCommit { committed.completeWith($0.mapError { $0 as any Error }) }
+                first.membership?.readerMoved()
+            }.get()
+            try await committed.futureResult.get()
             #expect(cluster.groups.offsets(of: "g") == [0: 2, 1: 2])
             try await until {
                 cluster.groups.members(of: "g").values.map(\.count) == [1, 1]
