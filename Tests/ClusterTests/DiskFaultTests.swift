@@ -7,6 +7,7 @@ extension ClusterTests {
         private struct Description: Decodable {
             struct Partition: Decodable {
                 var leader: Int?
+                var leaderEpoch: Int
                 var isr: [Int]
                 var offlineReplicas: [Int]
             }

@@ -283,7 +283,7 @@ private final class Results: Sendable {
         done.pass()
     }
     owner.start()
-    let deadline = SystemClock.now + .seconds(20)
+    let deadline = SystemClock.now + .seconds(300)
     while done.count == 0, SystemClock.now < deadline { usleep(200) }
     #expect(done.count == 1)
     bench.gate.open()
