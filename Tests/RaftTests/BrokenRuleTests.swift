@@ -13,8 +13,10 @@
             #expect(seed != nil, "\(rule) is not found in \(Self.limit) seeds")
         }
 
-        /// Tells whether the faults are heavy enough to bring out the harm that a broken rule does: lost or differing records
-        /// or a stale read, not just a step that must not be taken. It only prints, so it runs only if `HARM=1` asks for it.
+        /// Tells whether the faults are heavy enough to bring out the harm that a broken rule does.
+        ///
+        /// Harm is lost or differing records or a stale read, not just a step that must not be taken.
+        /// It only prints, so it runs only if `HARM=1` asks for it.
         @Test(
             .enabled(if: ProcessInfo.processInfo.environment["HARM"] != nil),
             arguments: BrokenRule.allCases)

@@ -12,8 +12,9 @@ enum FuzzSearch {
     }
 }
 
-/// Searches a record as a broker does. The input has three parts, each ended by a line break but the last: a JSON path,
-/// what is wanted, and the record's value.
+/// Searches a record as a broker does.
+///
+/// The input has three parts with line breaks between them: a JSON path, what is wanted, and the record's value.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let parts = [UInt8](UnsafeRawBufferPointer(start: data, count: count))
