@@ -34,6 +34,8 @@ struct EpochSurvey {
             let epoch = known.epoch(at: header.lastOffset)
             if epoch != .none, epoch != header.leaderEpoch { contradictions += 1 }
         }
+        // Were it to take the place of the batch before, both would be of no epoch, and pass unchecked.
+        guard header.leaderEpoch != .none else { return }
         var start = header.baseOffset
         while let last = runs.last, last.epoch > header.leaderEpoch {
             let before = runs.dropLast().last?.epoch ?? .none

@@ -163,6 +163,13 @@ extension Log {
 
 struct EpochSurveyTests {
     /// Batches of two records each, of these epochs.
+    private func headers(_ epochs: [Int32]) -> [RecordBatchHeader] {
+        epochs.enumerated().map { index, epoch in
+            let offset = Offset(Int64(index) * 2)
+            return RecordBatches.placeholder(offset..<(offset + 2), epoch: LeaderEpoch(epoch)).1
+        }
+    }
+
     private func survey(
         _ epochs: [Int32], known: [(Int32, Int64)] = [], below end: Offset = 0
     ) -> EpochSurvey {
@@ -170,11 +177,7 @@ struct EpochSurveyTests {
             EpochCache.Entry(epoch: LeaderEpoch($0.0), startOffset: Offset($0.1))
         }
         var survey = EpochSurvey(known: EpochCache(entries), below: end)
-        for (index, epoch) in epochs.enumerated() {
-            let offset = Offset(Int64(index) * 2)
-            survey.note(
-                RecordBatches.placeholder(offset..<(offset + 2), epoch: LeaderEpoch(epoch)).1)
-        }
+        for header in headers(epochs) { survey.note(header) }
         return survey
     }
 
@@ -191,6 +194,22 @@ struct EpochSurveyTests {
         #expect(starts(survey([1, 4, 4, 0, 4, 5])) == [[1, 0], [4, 2], [5, 10]])
         // The first, so that it can't pass for one of the others.
         #expect(starts(survey([9, 1, 1])) == [[1, 0]])
+    }
+
+    @Test func aBatchWithoutAnEpochSaysNothingAgainstThoseBefore() {
+        #expect(starts(survey([5, -1, 5, 5])) == [[5, 0]])
+    }
+
+    @Test func epochsNeverFallAlongTheBatchesThatPass() {
+        // Every row of five batches with epochs from -1 to 2.
+        for row in 0..<1_024 {
+            let epochs = (0..<5).map { Int32(row >> ($0 * 2) & 3) - 1 }
+            var sequence = BatchSequence(
+                at: BatchPlace(position: 0, known: .baseOffset(0)), epochs: survey(epochs).epochs)
+            let passed = headers(epochs).prefix { (try? sequence.take($0)) != nil }
+                .map(\.leaderEpoch)
+            #expect(passed == passed.sorted(), "\(epochs)")
+        }
     }
 
     @Test func whatTheFileSaysIsBelievedAgainstASingleBatch() {
