@@ -11,6 +11,7 @@ extension LogRecovery {
         let bytes = try? fileSystem.readFile("\(directory)/\(EpochCache.fileName)")
         storedEpochs = bytes.flatMap { EpochCache(decoding: $0) }
         var known = storedEpochs
+        failedReads = [:]
         if let bytes, let file = known, !CheckpointText.hasChecksum(bytes), try !fits(file) {
             known = nil
         }
@@ -46,20 +47,24 @@ extension LogRecovery {
         max(checkpoint.logStartOffset ?? 0, segments.first?.baseOffset ?? 0)
     }
 
-    private func note(
+    private mutating func note(
         _ segments: ArraySlice<Segment>, in survey: inout EpochSurvey
     ) throws(LogError) {
         for segment in segments {
+            var end = 0
             do throws(LogError) {
                 var scanner = try segment.scanner(from: segment.start, checksCRC: false)
                 // What follows damage in the segment is not read by anybody.
-                while case .batch(let header, _) = try io({ () throws(FileError) in
+                while case .batch(let header, let position) = try io({ () throws(FileError) in
                     try scanner.next()
                 }) {
                     survey.note(header)
+                    end = position + header.totalSize
                 }
             } catch {
                 guard case .io(let cause) = error, cause.code == EIO else { throw error }
+                failedReads[segment.baseOffset] = SegmentWalk.FailedRead(
+                    position: end, error: error)
             }
         }
     }

@@ -50,6 +50,8 @@ struct LogRecovery {
     var storedEpochs: EpochCache?
     /// The epoch that only the header of the last batch tells of, as far as headers were read.
     var loneLastEpoch: LeaderEpoch?
+    /// Where the search for epochs could not read on, by the segments' base offsets.
+    var failedReads: [Offset: SegmentWalk.FailedRead] = [:]
 
     init(
         directory: String, config: LogConfig, fileSystem: any FileSystem,
@@ -243,6 +245,7 @@ struct LogRecovery {
         guard let last = segments.last else { return false }
         do throws(LogError) {
             try findEpochs(isClean: true)
+            guard failedReads.isEmpty else { return false }
             var walk = SegmentWalk(last, epochs: epochs, checksCRC: false)
             walk.start = try last.loadIndex().lastPlace
             try walk.run()
@@ -304,6 +307,7 @@ struct LogRecovery {
                     .missingRecords(from: expected, to: segment.baseOffset))
             }
             var walk = SegmentWalk(segment, epochs: epochs, checksCRC: true)
+            walk.failedRead = failedReads[segment.baseOffset]
             let unreadable = try walk.runAsFarAsReadable()
             report.checkedBytes += walk.end
             if walk.hasProducers { quietFrom = .max }

@@ -4,11 +4,20 @@ import Records
 
 /// One pass over a segment's batches, up to the first that is not what it has to be there.
 struct SegmentWalk {
+    /// The disk did not give back the batch at `position`.
+    struct FailedRead {
+        var position: Int
+        var error: LogError
+    }
+
     private let segment: Segment
     private let epochs: EpochCache
     private let checksCRC: Bool
     /// Where the first batch is that is looked at.
     var start: BatchPlace
+    /// Where the pass failed that found the epochs. This one fails there too, even if the disk would answer now: the
+    /// batches of an epoch that was missed would look like a torn tail, and be cut off.
+    var failedRead: FailedRead?
 
     private(set) var index: SegmentIndex
     /// Where the last good batch ends.
@@ -42,6 +51,7 @@ struct SegmentWalk {
         end = start.position
         var scanner = try segment.scanner(from: start, epochs: epochs, checksCRC: checksCRC)
         while true {
+            if let failedRead, end >= failedRead.position { throw failedRead.error }
             switch try io({ () throws(FileError) in try scanner.next() }) {
             case .end: return
             case .flaw(let error, let position):

@@ -2,9 +2,10 @@ import Essentials
 import Glibc
 import NIOCore
 import Records
-import Storage
 import TestSupport
 import Testing
+
+@testable import Storage
 
 private func reopen(
     _ directory: TemporaryDirectory, checkpoint: LogCheckpoint = LogCheckpoint(),
@@ -387,6 +388,34 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     disk.fail(nil)
     let (again, _) = try Log.open(at: directory.path, fileSystem: disk, afterCleanShutdown: false)
     #expect(again.logEndOffset == 1)
+}
+
+/// Recovery reads a segment twice, first for its epochs. Whichever read fails, nothing is concluded from what it has missed.
+@Test func aReadThatFailsOnceCostsNeitherRecordsNorEpochs() throws {
+    for failing in 0..<8 {
+        let disk = SimulatedDisk(seed: 5)
+        func open() throws -> (Log, RecoveryReport) {
+            try Log.open(
+                at: "/t-0", config: smallSegments(400), fileSystem: disk, afterCleanShutdown: false)
+        }
+        let (log, _) = try open()
+        for epoch: LeaderEpoch in [1, 1, 2, 2, 3, 3, 4, 4] { try log.append(2, epoch: epoch) }
+        try log.flush()
+        try #require(log.segments.count > 1)
+        disk.restart()
+        disk.fail(
+            DiskFault(
+                code: EIO, after: failing, count: 1,
+                concerns: { operation, path in operation == "read" && path.hasSuffix(".log") }))
+        // It may refuse to open, or be damaged, but not pass for another log than it was.
+        if let (first, report) = try? open(), !report.isDamaged {
+            #expect(first.logEndOffset == 16 && first.epochs == log.epochs, "read \(failing)")
+        }
+        disk.fail(nil)
+        let (second, last) = try open()
+        #expect(!last.isDamaged && second.logEndOffset == 16, "read \(failing)")
+        #expect(second.epochs == log.epochs, "read \(failing)")
+    }
 }
 
 /// D15: arbitrary bytes give an error or a valid part, and never a crash.
