@@ -500,7 +500,15 @@ final class ReplicaCluster: Sendable {
         let replica = try replica(topic, partition, at: broker)
         return try await replica.eventLoop.submit {
             let (log, _) = try replica.readable(from: 0, currentLeaderEpoch: nil)
-            return try log.read(from: 0, below: replica.highWatermark, maxBytes: 100 << 20)
+            var (all, offset) = (ByteBuffer(), Offset(0))
+            // A read may end anywhere, as at the end of a segment.
+            while true {
+                let piece = try log.read(
+                    from: offset, below: replica.highWatermark, maxBytes: 1 << 20)
+                guard let last = try RecordBatches.headers(of: piece).last else { return all }
+                all.writeImmutableBuffer(piece)
+                offset = last.nextOffset
+            }
         }.get()
     }
 

@@ -60,6 +60,10 @@ struct ReplicaProducersTests {
                     try await cluster.produce(batch(8, sequence: 1, ["z"]), to: "t", at: leader)
                 }
                 #expect(unknown == .unknownProducerID)
+                // A new leader learns of the last commit only from its followers.
+                try await cluster.eventually("all is committed") {
+                    try await cluster.status("t", at: leader).highWatermark >= 5
+                }
                 let values = try await cluster.consume("t", at: leader)
                 #expect(values == ["before", "a", "b", "c", "d"])
             }

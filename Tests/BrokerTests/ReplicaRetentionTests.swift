@@ -157,6 +157,8 @@ struct ReplicaRetentionTests {
             _ = try cluster.createTopic("t", replicas: [1])
             set("cleanup.policy", "compact", in: cluster)
             set("retention.ms", "1", in: cluster)
+            // The topic takes records before the broker has heard of these configs.
+            try await cluster.manager(1).controlLoop.submit {}.get()
             _ = try await cluster.produce(["x"], keys: ["k"], to: "t", at: 1)
             #expect(await code { try await delete(before: 1, in: cluster) } == .policyViolation)
             for _ in 0..<5 {
