@@ -1,4 +1,5 @@
 import Essentials
+import Glibc
 import Records
 
 /// Walks over a segment's batches from its file, reading ahead in pieces.
@@ -80,6 +81,16 @@ struct BatchScanner {
         }
         defer { position += header.totalSize }
         return .batch(header, position: position)
+    }
+
+    /// Like `next`, but asks a disk that fails once more, for callers that take a log out of use if it does not answer.
+    mutating func nextTryingTwice() throws(FileError) -> Step {
+        do throws(FileError) {
+            return try next()
+        } catch {
+            guard error.code == EIO else { throw error }
+            return try next()
+        }
     }
 
     private func parseHeader() throws(RecordError) -> RecordBatchHeader {

@@ -11,7 +11,6 @@ extension LogRecovery {
         let bytes = try? fileSystem.readFile("\(directory)/\(EpochCache.fileName)")
         storedEpochs = bytes.flatMap { EpochCache(decoding: $0) }
         var known = storedEpochs
-        failedReads = [:]
         if let bytes, let file = known, !CheckpointText.hasChecksum(bytes), try !fits(file) {
             known = nil
         }
@@ -50,13 +49,14 @@ extension LogRecovery {
     private mutating func note(
         _ segments: ArraySlice<Segment>, in survey: inout EpochSurvey
     ) throws(LogError) {
+        failedReads = [:]
         for segment in segments {
             var end = 0
             do throws(LogError) {
                 var scanner = try segment.scanner(from: segment.start, checksCRC: false)
                 // What follows damage in the segment is not read by anybody.
                 while case .batch(let header, let position) = try io({ () throws(FileError) in
-                    try scanner.next()
+                    try scanner.nextTryingTwice()
                 }) {
                     survey.note(header)
                     end = position + header.totalSize

@@ -245,7 +245,6 @@ struct LogRecovery {
         guard let last = segments.last else { return false }
         do throws(LogError) {
             try findEpochs(isClean: true)
-            guard failedReads.isEmpty else { return false }
             var walk = SegmentWalk(last, epochs: epochs, checksCRC: false)
             walk.start = try last.loadIndex().lastPlace
             try walk.run()

@@ -15,8 +15,10 @@ struct SegmentWalk {
     private let checksCRC: Bool
     /// Where the first batch is that is looked at.
     var start: BatchPlace
-    /// Where the pass failed that found the epochs. This one fails there too, even if the disk would answer now: the
-    /// batches of an epoch that was missed would look like a torn tail, and be cut off.
+    /// Where the pass failed that found the epochs.
+    ///
+    /// This one fails there too, even if the disk would answer now: the batches of an epoch that was missed would look like
+    /// a torn tail, and be cut off.
     var failedRead: FailedRead?
 
     private(set) var index: SegmentIndex
@@ -52,7 +54,7 @@ struct SegmentWalk {
         var scanner = try segment.scanner(from: start, epochs: epochs, checksCRC: checksCRC)
         while true {
             if let failedRead, end >= failedRead.position { throw failedRead.error }
-            switch try io({ () throws(FileError) in try scanner.next() }) {
+            switch try io({ () throws(FileError) in try scanner.nextTryingTwice() }) {
             case .end: return
             case .flaw(let error, let position):
                 flaw = .corruptBatch(segment: segment.path, position: position, error)

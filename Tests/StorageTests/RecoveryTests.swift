@@ -390,8 +390,8 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     #expect(again.logEndOffset == 1)
 }
 
-/// Recovery reads a segment twice, first for its epochs. Whichever read fails, nothing is concluded from what it has missed.
-@Test func aReadThatFailsOnceCostsNeitherRecordsNorEpochs() throws {
+/// Recovery goes through a segment twice, first for its epochs, and concludes nothing from what a failed read has missed.
+@Test(arguments: 1...2) func readsThatFailForAMomentCostNeitherRecordsNorEpochs(count: Int) throws {
     for failing in 0..<8 {
         let disk = SimulatedDisk(seed: 5)
         func open() throws -> (Log, RecoveryReport) {
@@ -405,11 +405,12 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
         disk.restart()
         disk.fail(
             DiskFault(
-                code: EIO, after: failing, count: 1,
+                code: EIO, after: failing, count: count,
                 concerns: { operation, path in operation == "read" && path.hasSuffix(".log") }))
-        // It may refuse to open, or be damaged, but not pass for another log than it was.
-        if let (first, report) = try? open(), !report.isDamaged {
-            #expect(first.logEndOffset == 16 && first.epochs == log.epochs, "read \(failing)")
+        // It may refuse to open, or be damaged if asking again did not help, but not pass for another log than it was.
+        if let (first, report) = try? open() {
+            let isAsItWas = first.logEndOffset == 16 && first.epochs == log.epochs
+            #expect(report.isDamaged ? count > 1 : isAsItWas, "read \(failing)")
         }
         disk.fail(nil)
         let (second, last) = try open()
