@@ -62,6 +62,8 @@ extension ClusterTests {
                         try await get("/safe-to-stop", at: node.port, on: cluster).status == 200
                     }
                 }
+                // All records may have gone to one partition, whose leader alone has counted them.
+                let third = try await get("/metrics", at: try cluster.node(3).port, on: cluster)
                 try await cluster.kill(3)
                 let first = try cluster.node(1)
                 try await eventually("broker 1 is needed now") {
@@ -80,6 +82,7 @@ extension ClusterTests {
                             in: try String(
                                 contentsOf: folder.appendingPathComponent(file), encoding: .utf8)))
                 }
+                used.subtract(names(in: third.text))
                 // Some are there only when disks and groups have been looked at.
                 var lacking = 0.0
                 try await eventually("everything is served that Deploy uses: \(used.sorted())") {
