@@ -83,7 +83,7 @@ struct BatchScanner {
         return .batch(header, position: position)
     }
 
-    /// Like `next`, but asks a disk that fails once more, for callers that take a log out of use if it does not answer.
+    /// Like `next`, but tries once more after EIO, for callers that take a log out of use if the disk does not answer.
     mutating func nextTryingTwice() throws(FileError) -> Step {
         do throws(FileError) {
             return try next()
