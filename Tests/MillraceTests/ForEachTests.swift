@@ -63,14 +63,19 @@ internal import Testing
             #expect(error != nil)
             #expect(cluster.groups.offsets(of: "g")[0] ?? 0 <= 7)
 
+            let again = Handled()
             let loop = Task {
-                try await consumer.forEach(concurrency: 2, by: .key) { handled.add($0) }
+                try await consumer.forEach(concurrency: 2, by: .key) { again.add($0) }
             }
-            try await until {
-                Set(handled.all["a"] ?? []).count + Set(handled.all["b"] ?? []).count == 40
-            }
+            // Key "a" may have reached its end before the failure. Its records after the failed one are
+            // handled again, and are committed only then.
+            try await until { ["a", "b"].allSatisfy { again.all[$0]?.last == "19" } }
             await consumer.close()
             try await loop.value
+            for key in ["a", "b"] {
+                let values: [String] = (handled.all[key] ?? []) + (again.all[key] ?? [])
+                #expect(Set(values).count == 20)
+            }
             #expect(cluster.groups.offsets(of: "g") == [0: 40])
         }
     }
