@@ -63,7 +63,8 @@ struct SimulationTests {
     @Test("The checks notice each rule that is broken", arguments: BrokenRule.allCases)
     func brokenRulesAreNoticed(rule: BrokenRule) {
         var found: PartitionSimulation.Violation?
-        let first = (0..<300 as Range<UInt64>).first { seed in
+        let known: UInt64? = rule == .shrinkCountsAtOnce ? 203 : nil
+        let first = Seeds.search(0...299, for: "broken rule \(rule)", known: known) { seed in
             do {
                 try PartitionSimulation(
                     seed: seed, brokenRule: rule, isReassigned: rule.needsReassignments
@@ -75,6 +76,6 @@ struct SimulationTests {
             }
         }
         #expect(first != nil)
-        if Seeds.isTraced { print("\(rule), seed \(first ?? 0): \(found.map { "\($0)" } ?? "-")") }
+        if Seeds.isTraced { print("\(rule): \(found.map { "\($0)" } ?? "-")") }
     }
 }

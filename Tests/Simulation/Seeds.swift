@@ -22,6 +22,21 @@ package enum Seeds {
         return [all.lowerBound..<middle, middle..<all.upperBound].filter { !$0.isEmpty }
     }
 
+    /// Returns a seed of `seeds` for which `finds` is true, or `nil` if there is none.
+    ///
+    /// - Parameters:
+    ///   - what: names the search in the line that is printed with its result.
+    ///   - known: a seed that succeeded before; it is tried first. A change of the simulation can make it
+    ///     stale, which only costs time: replace it with the seed that is printed.
+    package static func search(
+        _ seeds: ClosedRange<UInt64>, for what: String, known: UInt64? = nil,
+        _ finds: (UInt64) -> Bool
+    ) -> UInt64? {
+        let seed = ([known].compactMap { $0 } + seeds.filter { $0 != known }).first(where: finds)
+        print("\(what): \(seed.map { "seed \($0)" } ?? "not found")")
+        return seed
+    }
+
     private static func number(_ name: String) -> UInt64? {
         ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) }
     }

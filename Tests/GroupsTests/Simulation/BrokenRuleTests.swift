@@ -1,5 +1,6 @@
 #if DEBUG
     import Groups
+    import SimulationSupport
     import Testing
 
     /// The simulation must notice, within a bounded number of seeds, when any rule is broken that can be switched
@@ -10,7 +11,7 @@
 
         @Test(arguments: BrokenRule.allCases.filter { $0 != rare })
         func brokenRuleIsFound(rule: BrokenRule) {
-            let seed = (1...400 as ClosedRange<UInt64>).first {
+            let seed = Seeds.search(1...400, for: "broken rule \(rule)") {
                 !GroupSimulation(seed: $0, brokenRule: rule).run().isEmpty
             }
             #expect(seed != nil, "\(rule) is not found")
