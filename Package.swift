@@ -263,17 +263,20 @@ let package = Package(
                 "Coordination", "SimulationSupport", nioCore, nioPosix, protobuf, logging,
             ], swiftSettings: settings),
         .testTarget(
-            name: "ClusterTests", dependencies: ["CommandLine", "Millrace", nioCore],
+            name: "CommandLineTests", dependencies: ["CommandLine"], swiftSettings: settings),
+        // These start the binary and do not link its code.
+        .testTarget(
+            name: "ClusterTests", dependencies: ["Millrace", nioCore],
             exclude: ["Clients", "Security"],
             swiftSettings: settings),
     ]
 )
 
-// `MILLRACE_TESTS=Raft` leaves only the tests of that module and what they need, so that an edit is tested
-// within seconds: `Tests/one` uses it.
-if let module = Context.environment["MILLRACE_TESTS"] {
+// `MILLRACE_TARGETS="RaftTests StorageTests"` leaves only those targets and what they need. SwiftPM has no option
+// for that: it builds all tests of a package or none. `Deploy/build` uses it.
+if let names = Context.environment["MILLRACE_TARGETS"], !names.isEmpty {
     var needed: Set<String> = []
-    var open = ["\(module)Tests"]
+    var open = names.split(separator: " ").map(String.init)
     while let name = open.popLast() {
         guard needed.insert(name).inserted,
             let target = package.targets.first(where: { $0.name == name })

@@ -38,12 +38,6 @@ prepare() {
     check_swift
 }
 
-# Builds the release binary. Swift's own libraries become part of it, so that it runs on machines without
-# Swift; a build without this option needs them.
-build_release() {
-    swift build --package-path "$root" --configuration release --static-swift-stdlib --product millrace
-}
-
 install_packages() {
     local as_root=() log
     command -v apt-get >/dev/null || fail "this is no Debian system; install $* by other means"

@@ -6,7 +6,9 @@ import Testing
 /// What a process does for those who run it.
 @Suite struct ProcessUpkeepTests {
     @Test func aFullLogTakesThePlaceOfTheOldOne() throws {
-        let directory = try Cluster.temporaryDirectory()
+        let directory = FileManager.default.temporaryDirectory
+            .appendingPathComponent("millrace-test-\(UUID().uuidString.prefix(8))")
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: directory) }
         let path = directory.path + "/node.log"
         for text in ["first", "again"] {
