@@ -112,7 +112,7 @@ class Job:
         """Kills the processes that have the marker in their environment.
 
         The process group would miss some: Foundation starts each process in a group of its own. A session for each
-        job would make `nice` ineffective where the kernel schedules by session (sched_autogroup).
+        job would make priorities ineffective where the kernel schedules by session (sched_autogroup).
         """
         for path in Path("/proc").iterdir():
             with contextlib.suppress(OSError):

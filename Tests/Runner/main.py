@@ -29,9 +29,15 @@ COMPUTING = re.compile(
     r"|StorageTests\.(?!.*(GroupCommitTests|FlushTests|FileHandlesTests/slowDisk))"
     r"|MillraceTests\.\w*SimulationTests")
 
-# The release build ends with a chain of large modules that use one core. It therefore has priority, and everything
-# else fills the cores that it leaves idle.
-NICE = ["nice", "-n", "19"]
+
+def succeeds(command):
+    return bool(shutil.which(command[0])) and subprocess.run(command, capture_output=True).returncode == 0
+
+
+def low_priority():
+    """A wrapper that lowers a job's priority. With CAP_SYS_NICE, libdispatch's threads would raise it again."""
+    drop = ["setpriv", "--bounding-set=-sys_nice", "--inh-caps=-sys_nice"]
+    return [*(drop if succeeds([*drop, "true"]) else []), "nice", "-n", "10"]
 
 
 @functools.cache
@@ -39,8 +45,7 @@ def network_namespace():
     """A wrapper that gives a job its own loopback ports; empty if this machine does not allow that."""
     unshare = ["unshare", "--net"] + (["--map-root-user"] if os.geteuid() else [])
     wrapper = [*unshare, "sh", "-c", 'PATH=$PATH:/usr/sbin ip link set lo up && exec "$@"', "sh"]
-    is_possible = shutil.which("unshare") and subprocess.run([*wrapper, "true"], capture_output=True).returncode == 0
-    return wrapper if is_possible else []
+    return wrapper if succeeds([*wrapper, "true"]) else []
 
 
 def is_cluster_test(test):
@@ -64,7 +69,9 @@ class Plan:
         self.timeout = None if "LONG" in os.environ or "SEEDS" in os.environ else 1200
 
         targets = [] if self.is_whole else sorted({module_of(test) for test in expected})
-        debug = Stage("debug build", [Job("debug build", ["Deploy/build", "debug", *targets], None, NICE)])
+        # The release build ends with a chain of large modules that use one core. It therefore has priority, and the
+        # debug build fills the cores that it leaves idle.
+        debug = Stage("debug build", [Job("debug build", ["Deploy/build", "debug", *targets], None, low_priority())])
         self.stages = [debug]
         if any(map(is_cluster_test, expected)):
             release = Stage("release build", [Job("release build", ["Deploy/build", "release"], None)])
@@ -78,7 +85,7 @@ class Plan:
                 Job("format", ["Tests/lint"]),
                 Job("generated Kafka messages", ["Protocols/kafka/generate", "--check"]),
                 Job("tests of the scripts", ["python3", "-m", "unittest", "discover", "-s", "Tests/Runner"])]))
-            check = Job("type check", ["Tests/typecheck"], wrapper=NICE, repeat="Deploy/build debug && Tests/typecheck")
+            check = Job("type check", ["Tests/typecheck"], repeat="Deploy/build debug && Tests/typecheck")
             self.add("fuzzers, benchmarks", [check], needs=[debug])
             self.add("simulated clusters", [simulate("--seeds", "1-10"), simulate("--regressions")], needs=[debug, release])
 
@@ -128,13 +135,13 @@ class Plan:
     def tests(self):
         return list(filter(self.is_selected, self.all_tests))
 
-    def by_module(self, kind, is_included, **options):
+    def by_module(self, kind, is_included):
         return [
-            SwiftTests(f"{module} ({kind})", list(tests), self.all_tests, timeout=self.timeout, **options)
+            SwiftTests(f"{module} ({kind})", list(tests), self.all_tests, timeout=self.timeout)
             for module, tests in itertools.groupby(filter(is_included, self.tests), module_of)]
 
     def unit_tests(self):
-        return self.by_module("unit", COMPUTING.match, wrapper=NICE)
+        return self.by_module("unit", COMPUTING.match)
 
     def network_tests(self):
         return self.by_module("network", is_network_test)
