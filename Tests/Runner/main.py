@@ -87,7 +87,8 @@ class Plan:
                 Job("tests of the scripts", ["python3", "-m", "unittest", "discover", "-s", "Tests/Runner"])]))
             check = Job("type check", ["Tests/typecheck"], repeat="Deploy/build debug && Tests/typecheck")
             self.add("fuzzers, benchmarks", [check], needs=[debug])
-            self.add("simulated clusters", [simulate("--seeds", "1-10"), simulate("--regressions")], needs=[debug, release])
+            runs = [simulate("--seeds", "1-10"), simulate("--regressions")]
+            self.add("simulated clusters", runs, needs=[debug, release])
 
         self.add_last("network tests", self.network_tests, needs=[debug])
         before_clusters = list(self.stages)
