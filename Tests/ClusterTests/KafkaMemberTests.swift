@@ -32,6 +32,12 @@ extension ClusterTests {
                 // It may be the broker that commands and new members begin with.
                 try cluster.restart(coordinator)
                 try await cluster.awaitRestarted(coordinator)
+                // aiokafka 0.15 does not look up the coordinator once it is closing, and retries its last commit
+                // forever if the coordinator has just moved. So the preferred leader returns before any member leaves,
+                // and the next rebalance proves that all members have found it.
+                try await eventually(within: .seconds(60), "the first coordinator is back") {
+                    (try? await group.describe().coordinator) == coordinator
+                }
                 let last = try group.join(with: "librdkafka")
                 try await group.awaitMembers(3)
                 try group.write(1_000)
