@@ -1,5 +1,6 @@
 internal import Essentials
 internal import Groups
+internal import Metadata
 internal import NIOCore
 internal import Synchronization
 
@@ -35,9 +36,8 @@ final class GroupLags: Sendable {
     /// What was measured holds for so long.
     private static let lifetime = Duration.seconds(10)
     private static let patience = TimeAmount.seconds(5)
-    /// The most partitions of groups that are asked for, and how many at a time.
-    private static let maxPartitions = 5_000
-    private static let step = 500
+    /// The most partitions of groups that are asked for.
+    private static let maxPartitions = 50_000
 
     /// - Parameter maxGroups: how many are measured each for itself; the others are added up.
     init(
@@ -64,13 +64,22 @@ final class GroupLags: Sendable {
     }
 
     private func measure() async -> [Subject: Lag] {
-        let positions = await committedPositions()
+        let all = await positions()
         var lags: [Subject: Lag] = [:]
-        for start in stride(from: 0, to: positions.count, by: Self.step) {
-            let some = positions[start..<min(start + Self.step, positions.count)]
-            for (position, lag) in await measure(Array(some)) {
+        for start in stride(from: 0, to: all.count, by: GroupPosition.batchSize) {
+            let some = all[start...].prefix(GroupPosition.batchSize)
+            let requests = GroupPosition.requests(for: some.map(\.position))
+            let responses = try? await ask {
+                [partitions] (call: ServiceCall<[Result<OffsetOutcome, Failure>]>) in
+                partitions.performAll(requests, call)
+            }
+            guard let responses else { continue }
+            let results = GroupPosition.lags(
+                of: some.map(\.position), from: responses, now: SystemClock.unixMilliseconds)
+            for (item, result) in zip(some, results) {
+                guard case .success(let lag?) = result else { continue }
                 let subject = Subject(
-                    group: names.label(of: position.group), topic: position.offset.topicName)
+                    group: names.label(of: item.group), topic: item.position.name.topic)
                 let sum = lags[subject] ?? Lag()
                 lags[subject] = Lag(
                     records: sum.records + lag.records, time: max(sum.time, lag.time))
@@ -79,19 +88,23 @@ final class GroupLags: Sendable {
         return lags
     }
 
-    private typealias Position = (group: String, offset: CommittedOffset)
+    private typealias Position = (group: String, position: GroupPosition)
 
-    /// What the groups have committed; nothing of those that can't be asked now.
-    private func committedPositions() async -> [Position] {
+    /// The positions of all groups whose coordinator responds now.
+    private func positions() async -> [Position] {
         var positions: [Position] = []
+        let image = groups.metadata.current
         for (number, leader) in groups.leaders.enumerated() where leader == groups.local {
             guard let partition = groups.coordinators[Int32(number)] else { continue }
             let room = Self.maxPartitions - positions.count
             let found = try? await ask { (call: ServiceCall<[Position]>) in
                 partition.read(call) { coordinator in
                     var found: [Position] = []
-                    for group in coordinator.summaries where found.count < room {
-                        found += coordinator.offsets(of: group.group).map { (group.group, $0) }
+                    for summary in coordinator.summaries where found.count < room {
+                        guard let group = coordinator.describe(summary.group) else { continue }
+                        found += GroupPosition.all(
+                            of: group, committed: coordinator.offsets(of: summary.group), in: image
+                        ).map { (summary.group, $0) }
                     }
                     return Array(found.prefix(room))
                 }
@@ -99,48 +112,6 @@ final class GroupLags: Sendable {
             positions += found ?? []
         }
         return positions
-    }
-
-    private func measure(_ positions: [Position]) async -> [(Position, Lag)] {
-        let ends = await offsets(positions.map { ($0, .latest) })
-        let behind = zip(positions, ends).filter { position, end in
-            (end?.offset).map { $0 > position.offset.offset } ?? false
-        }
-        let starts = await offsets(behind.map { ($0.0, .earliest) })
-        let next = await offsets(behind.map { ($0.0, .record(at: $0.0.offset.offset)) })
-        let now = SystemClock.unixMilliseconds
-        var lags = zip(positions, ends).compactMap { position, end -> (Position, Lag)? in
-            (end?.offset).flatMap { $0 <= position.offset.offset ? (position, Lag()) : nil }
-        }
-        for (index, (position, end)) in behind.enumerated() {
-            guard let end = end?.offset else { continue }
-            // What was deleted before the group has read it is none of its lag.
-            let start = max(position.offset.offset, starts[index]?.offset ?? 0)
-            let timestamp = next[index]?.timestamp ?? -1
-            lags.append(
-                (
-                    position,
-                    Lag(
-                        records: max(0, end - start),
-                        time: timestamp >= 0 ? .milliseconds(max(0, now - timestamp)) : .zero)
-                ))
-        }
-        return lags
-    }
-
-    private func offsets(_ questions: [(Position, OffsetQuery)]) async -> [OffsetOutcome?] {
-        guard !questions.isEmpty else { return [] }
-        let requests = questions.map { position, query in
-            OffsetRequest(
-                partition: PartitionName(
-                    topic: position.offset.topicName,
-                    partition: position.offset.partition.partition), query: query)
-        }
-        let answers = try? await ask {
-            [partitions] (call: ServiceCall<[Result<OffsetOutcome, Failure>]>) in
-            partitions.performAll(requests, call)
-        }
-        return answers?.map { try? $0.get() } ?? questions.map { _ in nil }
     }
 
     /// Calls a service as a client would that leaves it to brokers to find leaders.

@@ -108,11 +108,13 @@ extension GroupsDoor {
             call.forService {
                 (result: Result<(GroupDescription, [CommittedOffset]), Failure>) in
                 call.end(with: result) { description, committed in
+                    let image = groups.metadata.current
+                    let positions = GroupPosition.all(
+                        of: description, committed: committed, in: image)
                     let response = WireDescribeGroupResponse(
-                        description, committed, coordinator: groups.local,
-                        TopicNames(groups.metadata.current))
+                        description, positions, coordinator: groups.local, TopicNames(image))
                     guard request.withLag else { return call.respond(response) }
-                    addLag(to: response, from: 0, call)
+                    addLag(of: positions[...], to: response, call)
                 }
             }
         ) { coordinator throws(Failure) in
@@ -125,60 +127,51 @@ extension GroupsDoor {
         }
     }
 
-    /// How many partitions' leaders are asked at once.
-    private static let lagStep = 500
-
-    /// Asks the leaders of the partitions from `start` on, and answers with all when there are no more.
-    private func addLag(to response: WireDescribeGroupResponse, from start: Int, _ call: ServerCall)
-    {
-        let range = start..<min(start + Self.lagStep, response.partitions.count)
-        guard !range.isEmpty else { return call.respond(response) }
-        let questions = response.partitions[range].flatMap { partition in
-            let name = PartitionName(topic: partition.topic, partition: partition.partition)
-            let next = Offset(partition.committedOffset)
-            return [OffsetQuery.earliest, .latest, .record(at: next)].map {
-                OffsetRequest(partition: name, query: $0)
-            }
-        }
+    /// Asks the leaders of the remaining positions, some at a time, and responds when none remain.
+    private func addLag(
+        of remaining: ArraySlice<GroupPosition>, to response: WireDescribeGroupResponse,
+        _ call: ServerCall
+    ) {
+        let some = remaining.prefix(GroupPosition.batchSize)
+        guard !some.isEmpty else { return call.respond(response) }
         partitions.performAll(
-            questions,
+            GroupPosition.requests(for: some),
             part(of: call) { result in
-                call.end(with: result) { answers in
+                call.end(with: result) { responses in
                     var response = response
-                    let now = SystemClock.unixMilliseconds
-                    for (place, index) in range.enumerated() {
-                        response.partitions[index].add(
-                            answers[place * 3], answers[place * 3 + 1], answers[place * 3 + 2],
-                            now: now)
+                    let lags = GroupPosition.lags(
+                        of: some, from: responses, now: SystemClock.unixMilliseconds)
+                    for (index, lag) in zip(some.indices, lags) {
+                        response.partitions[index].add(lag)
                     }
-                    addLag(to: response, from: range.upperBound, call)
+                    addLag(of: remaining[some.endIndex...], to: response, call)
                 }
             })
     }
 }
 
 extension WireGroupPartition {
-    /// - Parameters:
-    ///   - next: the next record to be read.
-    ///   - now: milliseconds since 1970.
-    fileprivate mutating func add(
-        _ earliest: Result<OffsetOutcome, Failure>, _ latest: Result<OffsetOutcome, Failure>,
-        _ next: Result<OffsetOutcome, Failure>, now: Int64
-    ) {
-        do throws(Failure) {
-            guard let start = try earliest.get().offset, let end = try latest.get().offset else {
-                return
-            }
-            logStartOffset = start.rawValue
-            highWatermark = end.rawValue
-            let position = max(hasCommittedOffset ? Offset(committedOffset) : start, start)
-            lag = max(0, end - position)
-            lagMs = 0
-            guard lag > 0, let timestamp = try next.get().timestamp, timestamp >= 0 else { return }
-            nextTimestamp = timestamp
-            lagMs = max(0, now - timestamp)
-        } catch {
-            self.error = error.message
+    fileprivate init(_ position: GroupPosition) {
+        self.init()
+        topic = position.name.topic
+        partition = position.name.partition
+        if let member = position.member { memberID = member }
+        guard let committed = position.committed else { return }
+        committedOffset = committed.offset.rawValue
+        metadata = committed.metadata
+        committedAt = committed.committedAt
+    }
+
+    fileprivate mutating func add(_ result: Result<GroupPosition.Lag?, Failure>) {
+        switch result {
+        case .success(let found?):
+            logStartOffset = found.logStartOffset.rawValue
+            highWatermark = found.highWatermark.rawValue
+            lag = found.records
+            lagMs = found.time.milliseconds
+            if let timestamp = found.nextTimestamp { nextTimestamp = timestamp }
+        case .success(nil): break
+        case .failure(let failure): error = failure.message
         }
     }
 }
@@ -207,7 +200,7 @@ extension WireGroupSummary {
 
 extension WireDescribeGroupResponse {
     fileprivate init(
-        _ description: GroupDescription, _ committed: [CommittedOffset], coordinator: NodeID,
+        _ description: GroupDescription, _ positions: [GroupPosition], coordinator: NodeID,
         _ names: TopicNames
     ) {
         self.init()
@@ -228,26 +221,6 @@ extension WireDescribeGroupResponse {
             wire.target = names.wire(member.target)
             return wire
         }
-        var all: [TopicPartition: WireGroupPartition] = [:]
-        for offset in committed {
-            var wire = WireGroupPartition()
-            wire.topic = offset.topicName
-            wire.partition = offset.partition.partition
-            wire.committedOffset = offset.offset.rawValue
-            wire.metadata = offset.metadata
-            wire.committedAt = offset.committedAt
-            all[offset.partition] = wire
-        }
-        for member in description.members {
-            for partition in member.assigned {
-                guard let topic = names.image.topics[partition.topic] else { continue }
-                all[partition, default: WireGroupPartition()].topic = topic.name
-                all[partition]?.partition = partition.partition
-                all[partition]?.memberID = member.id
-            }
-        }
-        partitions = all.values.sorted {
-            ($0.topic, $0.partition) < ($1.topic, $1.partition)
-        }
+        partitions = positions.map(WireGroupPartition.init)
     }
 }
