@@ -267,7 +267,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             case .outOfOrderSequenceNumber, .unknownProducerID, .invalidProducerEpoch:
                 return .outOfSequence
             case .duplicateSequenceNumber:
-                // It was appended long ago, and the broker no longer remembers at which offset.
+                // From a broker of 0.9.0: it was appended long ago, and the offset is no longer known.
                 return .appended(-1)
             default:
                 break

@@ -1,3 +1,4 @@
+internal import Essentials
 internal import NIOCore
 
 /// The batches of one partition between the accumulator and their end, in order, and which to send next.
@@ -13,7 +14,8 @@ internal import NIOCore
 ///
 /// Modes: *flowing*; *careful*, from the first failure on: what is under way comes to its end, and then the
 /// oldest batch goes alone. Once that is in the log the others flow again. It begins careful, since a new
-/// connection may let requests overtake each other.
+/// connection may let requests overtake each other. It is careful again after an idle time, since a broker that has
+/// forgotten the producer accepts any sequence, and would let the second batch overtake a refused first one.
 ///
 /// **A batch that is lost for good** leaves a gap in the numbers, behind which brokers take nothing. If it is
 /// certain that neither it nor any behind it is in the log, these get its numbers. If not, they keep theirs:
@@ -29,6 +31,9 @@ struct SendWindow<Batch> {
     /// A request that was given up may still lie in the broker's socket. A broker that has gone on answering for
     /// this long has read it.
     static var proofOfGap: TimeAmount { .seconds(1) }
+
+    /// After this long without an acknowledgement the broker may have forgotten the producer.
+    static var maxIdleTime: TimeAmount { .seconds(1) }
 
     struct Entry {
         var batch: Batch
@@ -98,6 +103,7 @@ struct SendWindow<Batch> {
     private var logEnd: BatchNumber? = BatchNumber(epoch: 0, sequence: 0)
     /// Since when a broker has said that something is missing before the oldest batch.
     private var gapSeenAt: NIODeadline?
+    private var acknowledgedAt = NIODeadline.distantPast
     private var isOutOfEpochs = false
     /// There were as many batches as may be: the next ones leave together, when these are over.
     private var isSaturated = false
@@ -114,8 +120,13 @@ struct SendWindow<Batch> {
     /// Adds batches behind the others.
     ///
     /// - Parameter isNumbered: whether there is a producer id; counts if the window is empty.
-    mutating func append(_ new: some Sequence<Entry>, isNumbered: Bool) {
-        if entries.isEmpty { self.isNumbered = isNumbered && !isOutOfEpochs }
+    mutating func append(_ new: some Collection<Entry>, isNumbered: Bool) {
+        if entries.isEmpty {
+            self.isNumbered = isNumbered && !isOutOfEpochs
+            if let first = new.first, first.createdAt > acknowledgedAt + Self.maxIdleTime {
+                mode = .careful(probe: nil)
+            }
+        }
         entries.append(contentsOf: new)
         isSaturated = isSaturated || entries.count >= Self.maxCount
     }
@@ -203,6 +214,7 @@ struct SendWindow<Batch> {
                 entries[index].state = .over(.success(offset))
                 if offset >= 0 { offset += Int64(entries[index].recordCount) }
             }
+            acknowledgedAt = now
             if requestsUnderWay == 0 { mode = .flowing }
             return false
         case .refused(let isOutcomeUnknown):
@@ -240,6 +252,18 @@ struct SendWindow<Batch> {
     private mutating func noteGap(since start: NIODeadline, now: NIODeadline) {
         guard start + Self.proofOfGap <= now || !entries.contains(where: \.isOutcomeUnknown) else {
             gapSeenAt = start
+            return
+        }
+        if let oldest = entries.first, oldest.isWaiting, oldest.isOutcomeUnknown, let logEnd,
+            oldest.number == logEnd
+        {
+            // Nothing is missing before it, so the broker may have this batch and no longer remember it, as after
+            // compaction. With a new number it would be written twice.
+            let error = MillraceError(
+                .outOfOrderSequenceNumber,
+                "the partition no longer knows whether this batch was written",
+                isOutcomeUnknown: true)
+            entries[0].state = .over(.failure(error))
             return
         }
         if numbers.beginEpoch() {

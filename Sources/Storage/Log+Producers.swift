@@ -15,10 +15,11 @@ extension Log {
     /// What a leader is to do with batches that a client sent; `appendAsLeader` takes those that follow
     /// the duplicates.
     package func admit(
-        _ headers: [RecordBatchHeader]
+        _ headers: [RecordBatchHeader], markersKeepEpoch: Bool = false
     ) throws(LogError) -> ProducerStates.Admission {
         do throws(ProducerError) {
-            return try producers.states.admit(headers)
+            return try producers.states.admit(
+                headers, logEnd: logEndOffset, markersKeepEpoch: markersKeepEpoch)
         } catch {
             throw .producer(error)
         }

@@ -66,23 +66,15 @@ package enum ProducerSequence {
     package static func advance(_ sequence: Int32, by count: Int64) -> Int32 {
         Int32((Int64(sequence) &+ count) & Int64(Int32.max))
     }
-
-    /// Whether `sequence` comes before `other` rather than after it.
-    static func isBehind(_ sequence: Int32, _ other: Int32) -> Bool {
-        let distance = advance(other, by: -Int64(sequence))
-        return distance > 0 && distance < 1 << 30
-    }
 }
 
 /// Why a producer's batch, or a coordinator's marker, may not be appended.
 package enum ProducerError: Error, Hashable, Sendable {
     /// Something is missing before the batch, or it overlaps with what is there.
     case outOfOrder(producerID: Int64, expected: Int32, found: Int32)
-    /// All of the batch was appended long ago; where is not known any more.
-    case alreadyAppended(producerID: Int64, first: Int32, last: Int32)
     /// A newer epoch of the producer has been seen.
     case staleEpoch(producerID: Int64, Int16, current: Int16)
-    /// Nothing is known of the producer, and this is not its first batch.
+    /// The log never had a record, and this is not the producer's first batch.
     case unknown(producerID: Int64, sequence: Int32)
     /// A batch outside a transaction came while one is open.
     case transactionOpen(producerID: Int64)
@@ -97,7 +89,6 @@ extension ProducerError {
     package var code: ErrorCode {
         switch self {
         case .outOfOrder: .outOfOrderSequenceNumber
-        case .alreadyAppended: .duplicateSequenceNumber
         case .staleEpoch: .invalidProducerEpoch
         case .unknown: .unknownProducerID
         case .transactionOpen: .invalidTransactionState
@@ -113,9 +104,6 @@ extension ProducerError: CustomStringConvertible {
         case .outOfOrder(let id, let expected, let found):
             "producer \(id) has to go on with sequence \(expected), and this batch starts with "
                 + "\(found); send what lies between first"
-        case .alreadyAppended(let id, let first, let last):
-            "sequences \(first) to \(last) of producer \(id) are in the log already, and where is no "
-                + "longer known; go on with the next batch"
         case .staleEpoch(let id, let epoch, let current):
             "producer \(id) is in epoch \(current), and epoch \(epoch) has ended: another producer took "
                 + "over, or its transaction was ended for it; get a new epoch"

@@ -20,8 +20,17 @@ extension ProducerStates {
     ///
     /// Cheap where no batch has a producer id. Of several batches those at the start may be in the
     /// log, after a crash in the middle; a repeated one after a new one is out of order.
+    ///
+    /// A producer that is not known continues with any sequence, as in Kafka: expiry, retention, compaction and a move to
+    /// another replica all forget producers. Only a log that never had a record proves that it has forgotten none.
+    /// - Parameters:
+    ///   - logEnd: the log end offset.
+    ///   - markersKeepEpoch: the producer uses Kafka's first form of transactions, in which its sequences continue
+    ///     after a marker.
     /// - Throws: if they may not be appended (T1, T2, T3).
-    package func admit(_ headers: [RecordBatchHeader]) throws(ProducerError) -> Admission {
+    package func admit(
+        _ headers: [RecordBatchHeader], logEnd: Offset, markersKeepEpoch: Bool = false
+    ) throws(ProducerError) -> Admission {
         var admission = Admission()
         guard headers.contains(where: { $0.producerID >= 0 }) else { return admission }
         // Where the batches before it in the same request lead, for producers that have any.
@@ -41,7 +50,7 @@ extension ProducerStates {
                 admission.endOffset = max(admission.endOffset ?? 0, same.nextOffset)
                 continue
             }
-            try Self.check(header, after: known)
+            try Self.check(header, after: known, logEnd: logEnd, markersKeepEpoch: markersKeepEpoch)
             guard headers.count > 1 else { continue }
             if let known, ahead.producers[id] == nil { ahead.restore(known, of: id) }
             ahead.apply(header)
@@ -50,14 +59,18 @@ extension ProducerStates {
     }
 
     private static func check(
-        _ header: RecordBatchHeader, after known: ProducerState?
+        _ header: RecordBatchHeader, after known: ProducerState?, logEnd: Offset,
+        markersKeepEpoch: Bool
     ) throws(ProducerError) {
         let id = header.producerID
         let sequence = header.baseSequence
         guard let known else {
-            // If another sequence could be the first, a batch that overtakes the first one would have that
-            // refused.
-            guard sequence == 0 else { throw .unknown(producerID: id, sequence: sequence) }
+            guard sequence != 0 else { return }
+            // Such a transaction starts with 0, and its producer is not forgotten while it is open.
+            if header.isTransactional, !markersKeepEpoch {
+                throw .outOfOrder(producerID: id, expected: 0, found: sequence)
+            }
+            guard logEnd > 0 else { throw .unknown(producerID: id, sequence: sequence) }
             return
         }
         guard header.producerEpoch >= known.epoch else {
@@ -70,14 +83,11 @@ extension ProducerStates {
             }
             return
         }
-        guard sequence == known.nextSequence else {
-            // Sequences have no gaps: what ends before the last one is in the log.
-            if let last = known.batches.last, header.producerEpoch == known.epoch,
-                ProducerSequence.isBehind(header.lastSequence, last.firstSequence)
-            {
-                throw .alreadyAppended(
-                    producerID: id, first: sequence, last: header.lastSequence)
-            }
+        // A marker can outlive the batches before it.
+        let isSequenceForgotten = markersKeepEpoch && known.batches.isEmpty
+        // An older sequence is never reported as a duplicate, which clients take for success: the first batch that was
+        // accepted from a forgotten producer may have overtaken it.
+        guard sequence == known.nextSequence || isSequenceForgotten else {
             throw .outOfOrder(producerID: id, expected: known.nextSequence, found: sequence)
         }
         guard header.isTransactional || known.transactionStart == nil else {

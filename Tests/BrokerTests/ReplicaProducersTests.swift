@@ -56,10 +56,6 @@ struct ReplicaProducersTests {
                     try await cluster.produce(batch(sequence: 9, ["z"]), to: "t", at: leader)
                 }
                 #expect(gap == .outOfOrderSequenceNumber)
-                let unknown = await refusal {
-                    try await cluster.produce(batch(8, sequence: 1, ["z"]), to: "t", at: leader)
-                }
-                #expect(unknown == .unknownProducerID)
                 // A new leader learns of the last commit only from its followers.
                 try await cluster.eventually("all is committed") {
                     try await cluster.status("t", at: leader).highWatermark >= 5
@@ -82,6 +78,48 @@ struct ReplicaProducersTests {
                 try await cluster.produce(batch(sequence: 4, ["z"]), to: "t", at: 3)
             }
             #expect(stale == .invalidProducerEpoch)
+        }
+    }
+
+    /// T2.
+    @Test func anUnknownProducerIsRefusedOnlyByAPartitionThatNeverHadARecord() async throws {
+        try await ReplicaCluster.run(brokers: [1]) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            let early = await refusal {
+                try await cluster.produce(batch(sequence: 1, ["b"]), to: "t", at: 1)
+            }
+            #expect(early == .unknownProducerID)
+            _ = try await cluster.produce(["a"], to: "t", at: 1)
+            _ = try await cluster.produce(batch(sequence: 1, ["b"]), to: "t", at: 1)
+            _ = try await cluster.produce(batch(sequence: 2, ["c"]), to: "t", at: 1)
+            #expect(try await cluster.consume("t", at: 1) == ["a", "b", "c"])
+        }
+    }
+
+    /// T2.
+    @Test func theSecondBatchOfAnUnknownProducerWaitsForARefusedFirstOne() async throws {
+        try await ReplicaCluster.run(brokers: [1, 2]) { cluster in
+            let id = TopicPartition(
+                topic: try cluster.createTopic("t", replicas: [1, 2]), partition: 0)
+            _ = try await cluster.produce(["before"], to: "t", at: 1)
+            let replica = try #require(try cluster.manager(2).replica(id))
+            let (first, second) = (batch(sequence: 5, ["a"]), batch(sequence: 6, ["b"]))
+            let refused = replica.eventLoop.makePromise(of: ProduceOutcome.self)
+            replica.eventLoop.execute {
+                replica.produce(
+                    first, from: ObjectIdentifier(cluster), acks: .all, timeout: .seconds(9)
+                ) {
+                    refused.completeWith($0.mapError { $0 })
+                }
+            }
+            #expect(await refusal { try await refused.futureResult.get() } == .notLeaderOrFollower)
+            cluster.elect(2, isr: [1, 2], of: id)
+            #expect(
+                await refusal { try await cluster.produce(second, to: "t", at: 2) }
+                    == .notEnoughReplicas)
+            _ = try await cluster.produce(first, to: "t", at: 2)
+            _ = try await cluster.produce(second, to: "t", at: 2)
+            #expect(try await cluster.consume("t", at: 2) == ["before", "a", "b"])
         }
     }
 

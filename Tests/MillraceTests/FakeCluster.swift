@@ -365,7 +365,7 @@ extension FakeCluster.Partition {
     mutating func append(
         _ buffer: ByteBuffer, _ headers: [RecordBatchHeader]
     ) throws(ProducerError) -> Offset {
-        let admission = try producers.admit(headers)
+        let admission = try producers.admit(headers, logEnd: end)
         var rest = buffer
         let base = admission.firstOffset ?? end
         for (number, header) in headers.enumerated() {

@@ -144,7 +144,12 @@ private struct ProducerWorld {
         if happens(onceIn: 80) {
             window.fail(createdUpTo: time - .milliseconds(30), .closed)
         }
-        if happens(onceIn: 100), window.isEmpty, requests.isEmpty { producers = ProducerStates() }
+        if happens(onceIn: 10), window.isEmpty, requests.isEmpty {
+            // The producer is idle until it is forgotten.
+            now += 1_001
+            committed = log.count
+            producers = ProducerStates()
+        }
     }
 
     /// Some of what was sent arrives all the same, perhaps much later.
@@ -179,8 +184,8 @@ private struct ProducerWorld {
 
     private mutating func append(_ request: Request, _ reply: inout Reply) {
         do throws(ProducerError) {
-            let admission = try producers.admit(request.headers)
             let start = log.last?.header.nextOffset ?? 0
+            let admission = try producers.admit(request.headers, logEnd: start)
             reply.answer = .appended((admission.firstOffset ?? start).rawValue)
             for (index, batch) in request.batches.enumerated() {
                 var header = request.headers[index]
@@ -194,11 +199,7 @@ private struct ProducerWorld {
                 }
             }
         } catch {
-            guard case .alreadyAppended = error else { return }
-            reply.answer = .appended(-1)
-            if !log.contains(where: { $0.batch == request.batches.first }) {
-                complaint = "\(request.batches) were taken for old ones"
-            }
+            reply.answer = .outOfSequence
         }
     }
 

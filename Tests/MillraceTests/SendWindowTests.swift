@@ -105,6 +105,27 @@ internal import Testing
         #expect(window.numbers == [.init(1, 0)])
     }
 
+    @Test func aBatchThatMayHaveBeenCompactedAwayIsNotWrittenAgain() {
+        let window = TestWindow(flowing: 2)
+        window.giveUp()
+        for time in [TimeAmount.zero, .seconds(1)] {
+            #expect(window.send() == [1])
+            window.answer(1, .outOfSequence, after: time)
+        }
+        #expect(window.over() == [1])
+        #expect(window.send() == [2])
+        #expect(window.numbers == [.init(0, 20)])
+    }
+
+    @Test func afterAnIdleTimeTheFirstBatchGoesAlone() {
+        let window = TestWindow(flowing: 1)
+        window.answer(1, .appended(10))
+        #expect(window.over() == [1])
+        window.append(2..<4, after: .seconds(2))
+        #expect(window.send() == [2])
+        #expect(window.send() == [])
+    }
+
     @Test func aProducerThatIsForgottenBeginsANewEpochAtOnce() {
         let window = TestWindow(flowing: 1)
         window.answer(1, .outOfSequence)

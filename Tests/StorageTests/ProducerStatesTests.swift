@@ -23,8 +23,8 @@ import Testing
         0:5+2 -> OUT_OF_ORDER_SEQUENCE_NUMBER
         0:7+2 -> 7
         # The first is not among the last five any more.
-        0:0+1 -> DUPLICATE_SEQUENCE_NUMBER
-        0:2+1 -> DUPLICATE_SEQUENCE_NUMBER
+        0:0+1 -> OUT_OF_ORDER_SEQUENCE_NUMBER
+        0:2+1 -> OUT_OF_ORDER_SEQUENCE_NUMBER
         0:1+3 -> 1
         # A new epoch starts with 0, and ends the old one.
         1:9+1 -> OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -74,8 +74,7 @@ import Testing
         }
         #expect(try log.send(producerBatch(1, sequence: 3)) == 8)
         #expect(
-            throws: ProducerError.alreadyAppended(
-                producerID: 1, first: largest - 3, last: largest - 3)
+            throws: ProducerError.outOfOrder(producerID: 1, expected: 4, found: largest - 3)
         ) { try log.send(producerBatch(1, sequence: largest - 3)) }
 
         var exact = HeaderLog()
@@ -85,7 +84,30 @@ import Testing
         #expect(try exact.send(producerBatch(1, sequence: largest)) == 0)
     }
 
-    @Test func unknownProducersStartWithSequenceZero() throws {
+    /// T2: clients take DUPLICATE_SEQUENCE_NUMBER for success, and the overtaken batch is not in the log.
+    @Test func aBatchThatWasOvertakenIsNotReportedAsWritten() throws {
+        var log = HeaderLog()
+        try log.send(producerBatch(9, sequence: 0))
+        #expect(try log.send(producerBatch(4, sequence: 1)) == 1)
+        #expect(try log.send(producerBatch(4, sequence: 1)) == 1)
+        #expect(throws: ProducerError.outOfOrder(producerID: 4, expected: 2, found: 0)) {
+            try log.send(producerBatch(4, sequence: 0))
+        }
+    }
+
+    @Test func aSequenceContinuesAfterAMarkerThatOutlivedItsBatches() throws {
+        var log = HeaderLog()
+        try log.send(.commit, 4, 0)
+        let next = try RecordBatches.headers(
+            of: producerBatch(4, sequence: 57, transactional: true))
+        #expect(try log.states.admit(next, logEnd: log.end, markersKeepEpoch: true).duplicates == 0)
+        // Where each marker starts an epoch, the next sequence is known to be 0.
+        #expect(throws: ProducerError.outOfOrder(producerID: 4, expected: 0, found: 57)) {
+            try log.states.admit(next, logEnd: log.end)
+        }
+    }
+
+    @Test func inAnEmptyLogProducersStartWithSequenceZero() throws {
         var log = HeaderLog()
         #expect(throws: ProducerError.unknown(producerID: 4, sequence: 3)) {
             try log.send(producerBatch(4, sequence: 3))
@@ -94,7 +116,8 @@ import Testing
         #expect(try log.send(producerBatch(4, 9, sequence: 3)) == 3)
         // Others don't matter to it, nor do batches of nobody.
         #expect(try log.send(producerBatch(5, sequence: 0)) == 4)
-        let admission = try log.states.admit(RecordBatches.headers(of: makeBatch(3)))
+        let admission = try log.states.admit(
+            RecordBatches.headers(of: makeBatch(3)), logEnd: log.end)
         #expect(admission == ProducerStates.Admission())
     }
 
@@ -244,9 +267,7 @@ import Testing
         try log.send(producerBatch(4, sequence: 0, timestamp: 50))
         #expect(log.states.expire(before: 500, belowOffset: 3) == 1)
         #expect(log.states.producers.keys.sorted() == [2, 3, 4])
-        #expect(throws: ProducerError.unknown(producerID: 1, sequence: 1)) {
-            try log.send(producerBatch(1, sequence: 1))
-        }
+        #expect(try log.send(producerBatch(1, sequence: 1)) == 4)
         #expect(try log.send(producerBatch(4, sequence: 0)) == 3)
     }
 }

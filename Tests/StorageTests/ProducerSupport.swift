@@ -31,7 +31,7 @@ struct HeaderLog {
     @discardableResult
     mutating func send(_ batch: ByteBuffer) throws -> Offset {
         let headers = try RecordBatches.headers(of: batch)
-        let admission = try states.admit(headers)
+        let admission = try states.admit(headers, logEnd: end)
         var first = admission.firstOffset
         for header in headers.dropFirst(admission.duplicates) {
             if first == nil { first = end }

@@ -254,7 +254,7 @@ final class SimulatedTransactions {
             )
             builder.append(key: nil as [UInt8]?, value: [1] as [UInt8], timestamp: 0)
             guard let header = try? RecordBatchHeader(builder.finish(), at: 0),
-                let admission = try? partition.states.admit([header])
+                let admission = try? partition.states.admit([header], logEnd: partition.end)
             else { return answer(false) }
             if admission.duplicates == 0 {
                 partition.append(header)

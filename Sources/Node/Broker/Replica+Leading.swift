@@ -70,6 +70,7 @@ extension Replica {
                 return
             }
         } catch {
+            refused(batches, with: error)
             completion(.failure(error))
             return
         }
@@ -94,6 +95,7 @@ extension Replica {
                         try result.get(), to: try writable(acks), at: wallClock, acks: acks,
                         timeout: timeout, terms: terms, completion: bound.value)
                 } catch {
+                    refused(batches, with: error)
                     bound.value(.failure(error))
                 }
             }
@@ -122,9 +124,10 @@ extension Replica {
     ) throws(Failure) {
         let (batches, headers) = try meet(
             terms, checked.batches, checked.headers, in: target.log, of: target.leader)
+        try checkOrder(of: headers, in: target.log)
         let write = try append(
             batches, headers, to: target.log, of: target.leader, at: wallClock,
-            timeout: timeout, completion: completion)
+            timeout: timeout, terms: terms, completion: completion)
         confirm(write, acks: acks, as: target.leader)
     }
 
@@ -174,14 +177,15 @@ extension Replica {
 
     private func append(
         _ stored: ByteBuffer, _ headers: [RecordBatchHeader], to log: Log,
-        of leader: LeadingReplica, at wallClock: Int64, timeout: Duration,
+        of leader: LeadingReplica, at wallClock: Int64, timeout: Duration, terms: WriteTerms,
         completion: @escaping (Result<ProduceOutcome, Failure>) -> Void
     ) throws(Failure) -> PendingWrite {
         let admission: ProducerStates.Admission
         var end = log.logEndOffset
         var start = end
         do throws(LogError) {
-            admission = try log.admit(headers)
+            admission = try log.admit(
+                headers, markersKeepEpoch: terms.transactionalID != nil && !terms.addsPartition)
             if admission.duplicates < headers.count {
                 try inService?.disk.checkHasRoom()
                 let offsets = try log.appendAsLeader(
@@ -237,7 +241,7 @@ extension Replica {
         }
         let write = try append(
             batch, [header], to: target.log, of: target.leader, at: header.maxTimestamp,
-            timeout: .zero
+            timeout: .zero, terms: WriteTerms()
         ) { _ in }
         if let leader, write.end > highWatermark {
             leader.commitAwaited(to: write.end, now: shard.now)

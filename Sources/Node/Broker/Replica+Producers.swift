@@ -1,5 +1,7 @@
 import Essentials
 import Logging
+import NIOCore
+import Records
 import Replication
 import Storage
 
@@ -44,8 +46,30 @@ struct ProducerExpiry {
 }
 
 extension Replica {
+    /// Records that a client's batches were refused; see `RefusedBatches`.
+    func refused(_ batches: ByteBuffer, with failure: Failure) {
+        guard failure.code?.isRetriable == true,
+            let header = try? RecordBatchHeader(batches, at: batches.readerIndex),
+            header.producerID >= 0, log?.producerStates.producers[header.producerID] == nil
+        else { return }
+        refusedBatches.add(header, now: shard.now)
+    }
+
+    /// Refuses a batch of an unknown producer that would overtake a refused one.
+    func checkOrder(of headers: [RecordBatchHeader], in log: Log) throws(Failure) {
+        guard let header = headers.first, refusedBatches.isOvertaking(header, now: shard.now),
+            log.producerStates.producers[header.producerID] == nil
+        else { return }
+        // Every client retries this error, in the order of its batches.
+        throw Failure(
+            .notEnoughReplicas,
+            "nothing was written to \(name): an earlier batch of producer \(header.producerID) was refused a moment"
+                + " ago; retry that one first")
+    }
+
     /// From time to time, forgets what is known of producers that have been idle for long.
     func expireProducers(now: MonotonicTime) {
+        refusedBatches.expire(now: now)
         guard var expiry = producerExpiry, now >= expiry.nextPass, let log else { return }
         let limit = expiry.pass(now: now, end: log.logEndOffset)
         producerExpiry = expiry

@@ -65,6 +65,7 @@ final class Replica: @unchecked Sendable {
     private var lastCheckpoint: LogCheckpoint?
     /// `nil` until the log has been opened.
     var producerExpiry: ProducerExpiry?
+    var refusedBatches = RefusedBatches()
 
     init(
         id: TopicPartition, topic: String, shard: ReplicaShard, environment: ReplicaEnvironment,

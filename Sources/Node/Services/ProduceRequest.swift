@@ -40,7 +40,9 @@ struct ProduceRequest: PartitionRequest {
             replica.eventLoop.runNow {
                 replica.enlist(producer, of: id, adds: terms.addsPartition, by: transactions) {
                     refusal in
-                    if let refusal { call.fail(refusal) } else { append(to: replica, call) }
+                    guard let refusal else { return append(to: replica, call) }
+                    replica.refused(batches, with: refusal)
+                    call.fail(refusal)
                 }
             }
         } catch {
