@@ -142,6 +142,10 @@ package nonisolated struct WireReplicaFetchResponse: Sendable {
     /// The question that this entry answers.
     package var question: UInt64 = 0
 
+    /// With OFFSET_OUT_OF_RANGE: compaction has purged tombstones or transaction markers that the follower never received,
+    /// so it copies the log again from `log_start_offset`. No committed record is lost.
+    package var isPurged: Bool = false
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -328,7 +332,7 @@ nonisolated extension WireReplicaFetchResponse: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireReplicaFetchResponse.protoMessageName + ".PartitionData"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}error\0\u{3}leader_epoch\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}diverging_epoch\0\u{3}diverging_end_offset\0\u{3}fetch_offset\0\u{1}size\0\u{3}has_more\0\u{1}question\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}error\0\u{3}leader_epoch\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}diverging_epoch\0\u{3}diverging_end_offset\0\u{3}fetch_offset\0\u{1}size\0\u{3}has_more\0\u{1}question\0\u{3}is_purged\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -348,6 +352,7 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
       case 10: try { try decoder.decodeSingularInt32Field(value: &self.size) }()
       case 11: try { try decoder.decodeSingularBoolField(value: &self.hasMore_p) }()
       case 12: try { try decoder.decodeSingularUInt64Field(value: &self.question) }()
+      case 13: try { try decoder.decodeSingularBoolField(value: &self.isPurged) }()
       default: break
       }
     }
@@ -394,6 +399,9 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
     if self.question != 0 {
       try visitor.visitSingularUInt64Field(value: self.question, fieldNumber: 12)
     }
+    if self.isPurged != false {
+      try visitor.visitSingularBoolField(value: self.isPurged, fieldNumber: 13)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -410,6 +418,7 @@ nonisolated extension WireReplicaFetchResponse.PartitionData: SwiftProtobuf.Mess
     if lhs.size != rhs.size {return false}
     if lhs.hasMore_p != rhs.hasMore_p {return false}
     if lhs.question != rhs.question {return false}
+    if lhs.isPurged != rhs.isPurged {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -43,16 +43,18 @@ extension RecordBatches {
     /// timestamp, whatever is left of it.
     /// - Parameter deleteHorizon: when tombstones and markers in it may go, in milliseconds since 1970
     ///   (KIP-534), for a batch that doesn't say so yet and has some left; a compressed one that would
-    ///   become larger than readers take goes without.
+    ///   become larger than readers take goes without. `RecordBatchHeader.purgedHorizon` is set in any
+    ///   batch, and replaces an earlier horizon.
     package static func filtering(
         _ batch: ByteBuffer, _ header: RecordBatchHeader, deleteHorizon: Int64?,
         maxDecompressedBytes: Int = Compression.maxDecompressedBytes,
         isKept: (RecordSummary) -> Bool
     ) throws(RecordError) -> FilteredBatch {
-        let horizon = header.deleteHorizon == nil ? deleteHorizon : nil
+        let marksPurge = deleteHorizon == RecordBatchHeader.purgedHorizon && !header.isPurged
+        let horizon = header.deleteHorizon == nil || marksPurge ? deleteHorizon : nil
         return try records(of: batch, header).withBytes { bytes throws(RecordError) in
             var kept: [(layout: RecordLayout, range: Range<Int>)] = []
-            var needsHorizon = false
+            var needsHorizon = marksPurge
             var maxTimestamp = Int64(-1)
             var cursor = ByteCursor(bytes)
             for index in 0..<Int(header.recordCount) {
@@ -99,9 +101,12 @@ extension RecordBatches {
     /// What is left of a batch without records that is still needed for its producer's sequences.
     ///
     /// It is part of no transaction any more: none of its marker's effects are left.
-    package static func emptied(_ header: RecordBatchHeader) -> (ByteBuffer, RecordBatchHeader) {
+    package static func emptied(
+        _ header: RecordBatchHeader, isPurged: Bool
+    ) -> (ByteBuffer, RecordBatchHeader) {
         var header = header
         header.attributes &= RecordBatchHeader.Attribute.logAppendTime
+        if isPurged { header.markPurged() }
         header.recordCount = 0
         return sealing(UnsafeRawBufferPointer(start: nil, count: 0), header, with: .none)
     }
@@ -110,7 +115,7 @@ extension RecordBatches {
     ///
     /// - Parameter epoch: the leader epoch of all that it stands for.
     package static func placeholder(
-        _ offsets: Range<Offset>, epoch: LeaderEpoch
+        _ offsets: Range<Offset>, epoch: LeaderEpoch, isPurged: Bool = false
     ) -> (ByteBuffer, RecordBatchHeader) {
         let count = offsets.upperBound - offsets.lowerBound
         invariant((1...Int64(Int32.max)).contains(count), "a placeholder for \(count) offsets")
@@ -118,6 +123,7 @@ extension RecordBatches {
             attributes: 0, recordCount: 0, baseTimestamp: -1, maxTimestamp: -1,
             baseOffset: offsets.lowerBound, leaderEpoch: epoch)
         header.lastOffsetDelta = Int32(clamping: count - 1)
+        if isPurged { header.markPurged() }
         return sealing(UnsafeRawBufferPointer(start: nil, count: 0), header, with: .none)
     }
 
@@ -133,7 +139,8 @@ extension RecordBatches {
             (try? bytes.withBytes { (bytes) throws(RecordError) in try header.checkCRC(bytes) })
                 != nil
         else { return batches }
-        var (trimmed, _) = placeholder(offset..<header.nextOffset, epoch: header.leaderEpoch)
+        var (trimmed, _) = placeholder(
+            offset..<header.nextOffset, epoch: header.leaderEpoch, isPurged: header.isPurged)
         var rest = batches
         rest.moveReaderIndex(forwardBy: header.totalSize)
         trimmed.writeBuffer(&rest)
@@ -184,6 +191,21 @@ extension RecordBatchHeader {
     /// open.
     package var deleteHorizon: Int64? {
         attributes & Attribute.deleteHorizon == 0 ? nil : baseTimestamp
+    }
+
+    /// The delete horizon that marks a batch as purged. It is in the past for every reader, Kafka's included.
+    package static let purgedHorizon: Int64 = 0
+
+    /// Whether compaction has removed an expired tombstone or transaction marker from these offsets.
+    ///
+    /// A replica that copied earlier offsets before that may hold records which only the removed one would hide
+    /// (P24). The mark is part of the batch, so it is replicated, and is durable together with the removal.
+    package var isPurged: Bool { deleteHorizon == Self.purgedHorizon }
+
+    /// Only for a batch without records: the timestamps of records are relative to the horizon.
+    fileprivate mutating func markPurged() {
+        attributes |= Attribute.deleteHorizon
+        baseTimestamp = Self.purgedHorizon
     }
 
     /// Whether the batch only stands for offsets whose records were removed.

@@ -77,6 +77,10 @@ struct BatchSearch: LogSearch {
                 return ReadBatches(
                     bytes: batches, end: end,
                     place: ReadPlace(segment: segment.identity, position: next))
+            case .placeholder(let header):
+                let (batch, _) = RecordBatches.placeholder(
+                    offset..<end, epoch: header.leaderEpoch, isPurged: header.isPurged)
+                return ReadBatches(bytes: batch, end: end)
             case .none:
                 return ReadBatches(end: offset)
             case .needs(let next, let bytes):
@@ -161,6 +165,8 @@ private struct ChunkWalk {
     enum Outcome {
         /// The last of them ends at `end`, and `position` in the segment.
         case batches(ByteBuffer, end: Offset, position: Int)
+        /// All offsets that are looked for are within this placeholder, which extends past them.
+        case placeholder(RecordBatchHeader)
         /// There is none to return.
         case none
         /// Nothing yet: `bytes` are needed from `position` on.
@@ -178,7 +184,7 @@ private struct ChunkWalk {
         case passed(RecordBatchHeader)
         case found(RecordBatchHeader)
         /// The batch is not to be returned.
-        case ended
+        case ended(RecordBatchHeader)
         /// The chunk ends within the batch.
         case cut(bytes: Int)
     }
@@ -216,8 +222,8 @@ private struct ChunkWalk {
             case .found(let header):
                 found = (found?.start ?? index, header.nextOffset)
                 index += header.totalSize
-            case .ended:
-                if found == nil { return .none }
+            case .ended(let header):
+                if found == nil { return header.isPlaceholder ? .placeholder(header) : .none }
                 break walk
             case .cut(let bytes):
                 sequence = before
@@ -256,12 +262,16 @@ private struct ChunkWalk {
             guard header.nextOffset > search.offset else {
                 return .passed(header)
             }
-            // Ends lie between batches; a batch across one is not below it.
-            guard header.nextOffset <= search.end else { return .ended }
-            if let first, index + header.totalSize - first > search.maxBytes { return .ended }
+            // A batch across the end is not below it. But compaction merges batches, so an old end such as a
+            // checkpointed high watermark can lie within a placeholder, and the reader has to get there.
+            let isAcrossEnd = header.nextOffset > search.end
+            if isAcrossEnd, first != nil || !header.isPlaceholder { return .ended(header) }
+            if let first, index + header.totalSize - first > search.maxBytes {
+                return .ended(header)
+            }
             guard header.totalSize <= rest.count else { return .cut(bytes: header.totalSize) }
             try header.checkCRC(rest)
-            return .found(header)
+            return isAcrossEnd ? .ended(header) : .found(header)
         }
     }
 }

@@ -116,6 +116,8 @@ struct CompactionWriter {
     private(set) var index: SegmentIndex
     /// Offsets of one leader epoch that nothing has been written for yet.
     private var gap: (offsets: Range<Offset>, epoch: LeaderEpoch)?
+    /// The end of the last purged batch in `gap`.
+    private var purgedEnd: Offset?
     /// Placeholders that there were, less those that were written.
     private var placeholders = 0
     private var hasChanges = false
@@ -153,9 +155,10 @@ struct CompactionWriter {
             hasChanges = true
             try closeGap(progress)
             try write(otherHeader, other, progress)
-        case .dropped:
+        case .dropped(let isPurged):
             if header.isPlaceholder { placeholders += 1 } else { hasChanges = true }
             try addToGap(header, progress)
+            if isPurged { purgedEnd = header.nextOffset }
         }
     }
 
@@ -175,9 +178,17 @@ struct CompactionWriter {
     private mutating func closeGap(_ progress: CompactionProgress) throws(LogError) {
         guard let gap else { return }
         self.gap = nil
-        placeholders -= 1
-        let (batch, header) = RecordBatches.placeholder(gap.offsets, epoch: gap.epoch)
-        try write(header, batch, progress)
+        // The mark ends with the last purged batch, so that a follower beyond that keeps its log.
+        let split = purgedEnd.take() ?? gap.offsets.lowerBound
+        let parts = [
+            (gap.offsets.lowerBound..<split, true), (split..<gap.offsets.upperBound, false),
+        ]
+        for (offsets, isPurged) in parts where !offsets.isEmpty {
+            placeholders -= 1
+            let (batch, header) = RecordBatches.placeholder(
+                offsets, epoch: gap.epoch, isPurged: isPurged)
+            try write(header, batch, progress)
+        }
     }
 
     private mutating func write(

@@ -6,7 +6,8 @@ import Records
 enum BatchVerdict {
     case kept
     case replaced(ByteBuffer, RecordBatchHeader)
-    case dropped
+    /// `isPurged`: an expired tombstone or marker was removed from it, now or earlier.
+    case dropped(isPurged: Bool)
 }
 
 /// How far a compaction is, for whoever slows it down or looks on.

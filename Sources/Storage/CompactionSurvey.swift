@@ -12,8 +12,8 @@ package struct CompactionPolicy: Sendable, Hashable {
     /// How long tombstones and transaction markers stay once nothing is left that they are about
     /// (`delete.retention.ms`).
     ///
-    /// It has to be longer than a replica may be away, or a reader behind: what was removed meanwhile they
-    /// never get to see, and keep what it hid.
+    /// A consumer that is further behind misses them. A replica that was away for longer copies the whole log
+    /// again (P24).
     package var deleteRetention = NodeConfiguration.defaults.deleteRetention
 
     package init() {}

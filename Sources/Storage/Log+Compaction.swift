@@ -122,6 +122,8 @@ package struct CompactedSegment: Sendable {
     let size: Int
     let index: SegmentIndex
     let removedMarkers: Set<Offset>
+    /// The end of the last batch from which this compaction purged a tombstone or marker; `nil` if there is none.
+    package let purgedEnd: Offset?
     let generation: UInt64
     let directory: String
     let fileSystem: any FileSystem

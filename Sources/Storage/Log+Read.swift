@@ -10,7 +10,7 @@ extension Log {
     ///
     /// Returns at least one batch, even if it is larger than `maxBytes`, unless there is none below
     /// `end`. What is returned may stop before either bound. Every batch is checked: where one is not
-    /// what it was, what is returned ends before it.
+    /// what it was, what is returned ends before it. A placeholder that extends past `end` is shortened.
     /// - Throws: `LogError.offsetOutOfRange` outside log start offset ... log end offset;
     ///   `corruptBatch` or `missingRecords` when the batch with `offset`, or one before it, is damaged.
     package func read(

@@ -10,6 +10,8 @@ package struct CompactionOptions: Sendable {
     package var memory = 128 << 20
     /// How long what is known of a producer's sequences is kept after its last batch.
     package var producerRetention = Duration.seconds(86_400)
+    /// Expired tombstones and markers are purged only below this offset, because a follower still copies the rest.
+    package var purgeLimit = Offset.max
     /// Called with the bytes that were read or are about to be written, and how far it is, from 0 to 1;
     /// may wait, and throws to stop.
     package var pace: @Sendable (Int, Double) throws(LogError) -> Void = { _, _ in }
@@ -52,7 +54,8 @@ package struct CompactionSummary: Sendable, Hashable {
 ///
 /// A key's last record below `endOffset` stays, and all above that is left alone. Tombstones and markers
 /// stay for `CompactionPolicy.deleteRetention` after all that they are about is gone. Also without records
-/// the last batch of each producer stays, so that its sequences can be told from the log.
+/// the last batch of each producer stays, so that its sequences can be told from the log. Where a tombstone or marker
+/// is purged, what remains of its batch says so (`RecordBatchHeader.isPurged`).
 package struct LogCompaction: ~Copyable {
     package let survey: CompactionSurvey
     package let policy: CompactionPolicy
@@ -69,6 +72,8 @@ package struct LogCompaction: ~Copyable {
     private var unmarked: Set<Int64> = []
     /// Markers that are not in the segment that is being written any more.
     private var removedMarkers: Set<Offset> = []
+    /// The end of the last batch from which something was purged for the segment that is being written.
+    private var purgedEnd: Offset?
     /// The segment that is next.
     private var nextItem = 0
     private var progress: CompactionProgress
@@ -185,6 +190,7 @@ package struct LogCompaction: ~Copyable {
             let first = survey.items[nextItem]
             var writer = CompactionWriter(survey, base: first.baseOffset)
             removedMarkers = []
+            purgedEnd = nil
             var isCommitting = false
             do throws(LogError) {
                 var sources: [CompactedSegment.Source] = []
@@ -209,7 +215,7 @@ package struct LogCompaction: ~Copyable {
                 try writer.sync()
                 let segment = CompactedSegment(
                     sources: sources, endOffset: last.endOffset, size: writer.size,
-                    index: writer.index, removedMarkers: removedMarkers,
+                    index: writer.index, removedMarkers: removedMarkers, purgedEnd: purgedEnd,
                     generation: survey.generation,
                     directory: survey.directory, fileSystem: survey.fileSystem,
                     folder: survey.files, health: survey.health)
@@ -251,16 +257,35 @@ package struct LogCompaction: ~Copyable {
     private mutating func judge(
         _ header: RecordBatchHeader, _ batch: ByteBuffer
     ) throws(RecordError) -> BatchVerdict {
-        if header.isPlaceholder { return .dropped }
+        if header.isPlaceholder { return .dropped(isPurged: header.isPurged) }
         guard header.baseOffset < endOffset else {
             note(kept: header)
             return .kept
         }
         if header.isControl { return try judgeMarker(header, batch) }
         guard header.recordCount > 0 else {
-            return isLast(header) ? .kept : .dropped
+            return isLast(header) ? .kept : .dropped(isPurged: header.isPurged)
         }
-        switch try filtering(header, batch) {
+        return try judgeRecords(header, batch, mayPurge: header.nextOffset <= options.purgeLimit)
+    }
+
+    private mutating func judgeRecords(
+        _ header: RecordBatchHeader, _ batch: ByteBuffer, mayPurge: Bool
+    ) throws(RecordError) -> BatchVerdict {
+        let before = summary
+        var filtered = try filtering(header, batch, mayPurge: mayPurge)
+        let purges = summary.removedTombstones > before.removedTombstones
+        if purges, case .changed(let rest, let new) = filtered, !new.isPurged {
+            filtered = try RecordBatches.filtering(
+                rest, new, deleteHorizon: RecordBatchHeader.purgedHorizon, isKept: { _ in true })
+            // P24: no purge without its mark. A compressed batch may be too large to take one.
+            if case .unchanged = filtered {
+                summary = before
+                return try judgeRecords(header, batch, mayPurge: false)
+            }
+        }
+        if purges { purgedEnd = header.nextOffset }
+        switch filtered {
         case .unchanged:
             note(kept: header)
             return .kept
@@ -268,8 +293,9 @@ package struct LogCompaction: ~Copyable {
             note(kept: new)
             return .replaced(batch, new)
         case .emptied:
-            guard isLast(header) else { return .dropped }
-            let (batch, new) = RecordBatches.emptied(header)
+            let isPurged = purges || header.isPurged
+            guard isLast(header) else { return .dropped(isPurged: isPurged) }
+            let (batch, new) = RecordBatches.emptied(header, isPurged: isPurged)
             return .replaced(batch, new)
         }
     }
@@ -304,10 +330,11 @@ package struct LogCompaction: ~Copyable {
         // While records of the transaction are left, only the marker says that they were committed.
         guard unmarked.remove(header.producerID) == nil else { return .kept }
         if let horizon = header.deleteHorizon, horizon <= options.now {
-            guard !isLast(header) else { return .kept }
+            guard !isLast(header), header.nextOffset <= options.purgeLimit else { return .kept }
             summary.removedMarkers += 1
             removedMarkers.insert(header.lastOffset)
-            return .dropped
+            purgedEnd = header.nextOffset
+            return .dropped(isPurged: true)
         }
         let filtered = try RecordBatches.filtering(
             batch, header, deleteHorizon: newHorizon, isKept: { _ in true })
@@ -318,11 +345,11 @@ package struct LogCompaction: ~Copyable {
     private var newHorizon: Int64 {
         let (horizon, overflow) = options.now.addingReportingOverflow(
             policy.deleteRetention.wholeMilliseconds)
-        return overflow ? .max : horizon
+        return overflow ? .max : max(horizon, RecordBatchHeader.purgedHorizon + 1)
     }
 
     private mutating func filtering(
-        _ header: RecordBatchHeader, _ batch: ByteBuffer
+        _ header: RecordBatchHeader, _ batch: ByteBuffer, mayPurge: Bool
     ) throws(RecordError) -> FilteredBatch {
         let isAborted = fates?.isAborted(header) ?? false
         let isPastHorizon = header.deleteHorizon.map { $0 <= options.now } ?? false
@@ -345,7 +372,7 @@ package struct LogCompaction: ~Copyable {
                     counts.supersededRecords += 1
                     return false
                 }
-                if record.isTombstone, isPastHorizon {
+                if record.isTombstone, isPastHorizon, mayPurge {
                     counts.removedTombstones += 1
                     return false
                 }

@@ -51,6 +51,18 @@ struct ReplicaFetchCodingTests {
         #expect(request.words.map(\.isLeaving) == [false, true])
     }
 
+    @Test func aPurgeIsOutOfRangeForFollowersThatDoNotKnowIt() throws {
+        let answer = FollowerAnswer(
+            id: id, leaderEpoch: 5, fetchOffset: 20, highWatermark: 30, logStartOffset: 1,
+            hasMore: false, content: .purged)
+        let message = try #require(ReplicaFetchCoding.encode([answer]).first)
+        let wire = try WireReplicaFetchResponse(serializedBytes: Array(message.readableBytesView))
+        #expect(wire.partitions[0].error == "OFFSET_OUT_OF_RANGE" && wire.partitions[0].isPurged)
+        let content = try ReplicaFetchCoding.decodeAnswers(message).first?.content
+        if case .purged? = content { return }
+        Issue.record("decoded as \(String(describing: content))")
+    }
+
     @Test func answersKeepEachPartitionsBytesApart() throws {
         let other = TopicPartition(topic: TopicID(high: 9, low: 9), partition: 0)
         func answer(_ id: TopicPartition, _ content: FollowerAnswer.Content) -> FollowerAnswer {

@@ -102,13 +102,14 @@ extension Log {
     @discardableResult
     func compact(
         _ policy: CompactionPolicy = CompactionPolicy(), now: Int64 = 10_000, memory: Int = 1 << 20,
-        below limit: Offset? = nil, committedEnd: Offset? = nil,
+        below limit: Offset? = nil, committedEnd: Offset? = nil, purgeLimit: Offset = .max,
         between: () throws -> Void = {}
     ) throws -> CompactionSummary? {
         let survey = compactionSurvey(
             below: limit ?? durableOffset, committedEnd: committedEnd)
         var options = CompactionOptions(now: now)
         options.memory = memory
+        options.purgeLimit = purgeLimit
         var compaction = try LogCompaction(survey, policy: policy, options: options)
         try between()
         guard try compaction.prepare() else { return nil }

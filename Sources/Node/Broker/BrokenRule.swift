@@ -10,6 +10,8 @@ enum BrokenRule: String, Sendable, CaseIterable {
     case readUncommitted
     /// A coordinator tells what it has decided before that is committed.
     case tellUncommitted
+    /// A follower keeps its log although it has missed purged tombstones or markers.
+    case servePastPurge
 
     #if DEBUG
         private static let planted: BrokenRule? = PlantedBug.rule()

@@ -22,6 +22,7 @@ final class LeadingReplica: @unchecked Sendable {
     var served: [NodeID: Offset] = [:]
     /// Where the followers are, as they told last.
     private var followers: [FollowedPartition] = []
+    var purges = PurgeGuard()
     /// What is read from the disk for followers, one read each.
     var followerReads: [NodeID: FollowerRead] = [:]
 
@@ -40,6 +41,11 @@ final class LeadingReplica: @unchecked Sendable {
     var highWatermark: Offset { core.highWatermark }
     /// The end of what is committed; `nil` until it is known to be no smaller than any earlier answer.
     var latestOffset: Offset? { core.latestOffset }
+
+    /// Compaction, here or at an earlier leader, has touched nothing at or above this offset.
+    ///
+    /// The high watermark alone is not enough: after a restart it is that of the last checkpoint.
+    var purgeableEnd: Offset { max(core.highWatermark, core.epochStartOffset) }
 
     /// Changes the core and returns what follows; `Replica.withLeader` carries that out.
     func step(

@@ -46,6 +46,10 @@ final class LogCleaner: @unchecked Sendable {
         var isBusy = false
         /// When logs that could not be compacted may be tried again.
         var retryAt: [TopicPartition: MonotonicTime] = [:]
+        /// The findings about logs whose last compaction failed.
+        var failures: [TopicPartition: String] = [:]
+        /// When the round began, or last read or wrote anything.
+        var progressedAt = MonotonicTime.zero
     }
 
     init(
@@ -62,6 +66,21 @@ final class LogCleaner: @unchecked Sendable {
     }
 
     var status: CleanerStatus { state.withLock { $0.status } }
+
+    /// A round that neither reads nor writes for this long is stuck.
+    private static let maxStall = Duration.seconds(60)
+
+    /// What keeps logs from being compacted, each in a sentence with the next step.
+    var problems: [String] {
+        state.withLock { state in
+            let idle = SystemClock.now - state.progressedAt
+            let stall =
+                "the log cleaner has made no progress for \(idle.components.seconds) s; check the disks in "
+                + "`millrace cluster`, and restart this broker if they are sound"
+            return state.failures.values.sorted()
+                + (state.isBusy && idle >= Self.maxStall ? [stall] : [])
+        }
+    }
 
     func start() {
         guard options.isEnabled else { return }
@@ -97,6 +116,7 @@ final class LogCleaner: @unchecked Sendable {
     private func beginRound() {
         let isFirst = state.withLock { state in
             defer { state.isBusy = true }
+            if !state.isBusy { state.progressedAt = SystemClock.now }
             return !state.isBusy
         }
         guard isFirst, !isStopped else { return }
@@ -147,6 +167,7 @@ final class LogCleaner: @unchecked Sendable {
             state.retryAt = state.retryAt.filter { $0.value > now }
             return state.retryAt
         }
+        let present = Set(candidates.map(\.replica.id))
         var due: [(candidate: CompactionCandidate, need: CompactionNeed)] = []
         var needs: [TopicPartition: CompactionNeed] = [:]
         for var candidate in candidates {
@@ -154,13 +175,17 @@ final class LogCleaner: @unchecked Sendable {
             do throws(LogError) {
                 let need = try candidate.survey.need(by: candidate.policy, now: wallClock)
                 needs[id] = need
+                if !need.isDue(by: candidate.policy) { state.withLock { $0.failures[id] = nil } }
                 guard need.isDue(by: candidate.policy), waiting[id] == nil else { continue }
                 due.append((candidate, need))
             } catch {
                 failed(candidate, error)
             }
         }
-        state.withLock { $0.status.needs = needs }
+        state.withLock { state in
+            state.status.needs = needs
+            state.failures = state.failures.filter { present.contains($0.key) }
+        }
         due.sort { left, right in
             if left.need.isOverdue != right.need.isOverdue { return left.need.isOverdue }
             return left.need.dirtyRatio > right.need.dirtyRatio
@@ -176,7 +201,9 @@ final class LogCleaner: @unchecked Sendable {
         state.withLock { $0.status.running[id] = 0 }
         defer { state.withLock { $0.status.running[id] = nil } }
         do throws(LogError) {
-            guard let summary = try compact(candidate) else { return }
+            let summary = try compact(candidate)
+            state.withLock { $0.failures[id] = nil }
+            guard let summary else { return }
             let took = SystemClock.now - began
             state.withLock { $0.status.ended(id, summary, took: took) }
             log(summary, of: candidate.replica, took: took)
@@ -193,10 +220,14 @@ final class LogCleaner: @unchecked Sendable {
         var options = CompactionOptions(now: wallClock())
         options.memory = self.options.dedupeBufferBytes / max(1, self.options.threads)
         options.producerRetention = self.options.producerRetention
+        options.purgeLimit = candidate.purgeLimit
         options.pace = { [self, id = replica.id] bytes, fraction throws(LogError) in
             throttle.wait(for: bytes)
             if throttle.isStopping { throw .closed }
-            state.withLock { $0.status.running[id] = fraction }
+            state.withLock { state in
+                state.status.running[id] = fraction
+                state.progressedAt = SystemClock.now
+            }
         }
         var compaction = try LogCompaction(
             candidate.survey, policy: candidate.policy, options: options)
@@ -234,6 +265,9 @@ final class LogCleaner: @unchecked Sendable {
         state.withLock { state in
             state.retryAt[replica.id] = SystemClock.now + .seconds(300)
             state.status.failedRuns += 1
+            state.failures[replica.id] =
+                "\(replica.name) cannot be compacted, and grows: \(error); this is retried every five minutes, "
+                + "and `millrace log verify` checks the files of a stopped broker"
         }
         logger.error(
             "can't compact a log, trying again in five minutes",

@@ -89,13 +89,16 @@ final class PartitionFeed: @unchecked Sendable {
         wake()
     }
 
+    /// How far the listener has come while it is loading; `nil` afterwards.
+    var loadingPosition: Offset? { isLoaded ? nil : position }
+
     func delivers(to other: any PartitionListener) -> Bool { listener === other }
 
     /// Looks in a later turn of the event loop whether there is something to deliver.
     func wake() {
         guard case .idle = state else { return }
         state = .reading
-        replica.eventLoop.execute { self.readNext() }
+        replica.eventLoop.executeYielding { self.readNext() }
     }
 
     /// The leader epoch is over.
@@ -128,7 +131,7 @@ final class PartitionFeed: @unchecked Sendable {
             switch try read() {
             case .found(let batches):
                 hasFailed = false
-                deliver(batches ?? ReadBatches(end: end))
+                deliver(batches ?? ReadBatches(end: end), below: end)
             case .needsDisk(let cold):
                 guard let disk = replica.opened?.disk else { return retryLater() }
                 ticket = disk.reads.perform(
@@ -148,7 +151,8 @@ final class PartitionFeed: @unchecked Sendable {
         }
     }
 
-    private func deliver(_ batches: ReadBatches) {
+    private func deliver(_ batches: ReadBatches, below end: Offset) {
+        let hasAdvanced = batches.end > position
         position = max(position, batches.end)
         if batches.bytes.readableBytes > 0 {
             listener.committed(
@@ -159,7 +163,8 @@ final class PartitionFeed: @unchecked Sendable {
         tellLoaded()
         guard case .reading = state else { return }
         state = .idle
-        wake()
+        // Otherwise the next batch is not committed as a whole, and the high watermark wakes the feed when it rises.
+        if hasAdvanced || replica.committedEnd > end { wake() }
     }
 
     /// Tells the listener, once, that it knows all that was written before it began to listen.

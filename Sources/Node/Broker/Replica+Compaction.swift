@@ -2,6 +2,7 @@ import Essentials
 import Logging
 import Metadata
 import NIOCore
+import Replication
 import Storage
 
 /// A log that could be compacted, as it was at some moment.
@@ -9,6 +10,8 @@ struct CompactionCandidate: Sendable {
     let replica: Replica
     var survey: CompactionSurvey
     let policy: CompactionPolicy
+    /// See `CompactionOptions.purgeLimit`.
+    let purgeLimit: Offset
 }
 
 /// What a replica does for the compaction of its log.
@@ -36,13 +39,16 @@ extension Replica {
         let survey = log.compactionSurvey(
             below: log.lastStableOffset(highWatermark: highWatermark),
             committedEnd: highWatermark)
-        return CompactionCandidate(replica: self, survey: survey, policy: policy)
+        return CompactionCandidate(
+            replica: self, survey: survey, policy: policy,
+            purgeLimit: leader?.purges.limit(brokers: shard.brokers, now: shard.now) ?? .max)
     }
 
     /// Lets the log read from what was compacted; `nil` when that is of no use any more.
     func install(_ segment: CompactedSegment) -> RetiredSegments? {
         eventLoop.preconditionInEventLoop()
         guard let log else { return nil }
+        if let end = segment.purgedEnd { leader?.purges.purged(below: end) }
         do throws(LogError) {
             return try log.install(segment)
         } catch {

@@ -183,6 +183,7 @@ extension Replica {
         let content: RepairAnswer.Content =
             switch delivery.content {
             case .batches(let bytes): .served(hasRecords: bytes.readableBytes > 0)
+            case .purged: .served(hasRecords: true)
             case .diverging(let end):
                 .diverging(
                     commonEnd: min(end.endOffset, log.endOffset(for: end.epoch).endOffset))

@@ -1,6 +1,7 @@
 import Essentials
 import Logging
 import NIOCore
+import Records
 import Replication
 import Storage
 
@@ -9,6 +10,8 @@ struct FollowerAnswer: Sendable {
     enum Content: Sendable {
         case batches(ByteBuffer)
         case diverging(EpochEnd)
+        /// The follower has missed tombstones or markers that are purged, and must copy the whole log again.
+        case purged
         case failed(ErrorCode)
 
         /// The records' bytes.
@@ -61,6 +64,7 @@ extension Replica {
         if !leader.deletions.isEmpty { confirmDeletions() }
         switch verdict {
         case .serve:
+            leader.purges.fetched(fetch, purgeableEnd: leader.purgeableEnd, now: shard.now)
             return nil
         case .diverging(let end):
             var answer = FollowerAnswer.failure(id, fetch, .offsetOutOfRange)
@@ -108,6 +112,10 @@ extension Replica {
                 // The read from the disk answers later; the high watermark need not wait for it.
                 return leader.highWatermark > fetch.highWatermark ? answer : nil
             }
+            guard mayContinue(fetch, with: batches, from: leader) else {
+                answer.content = .purged
+                return answer
+            }
             answer.hasMore = batches.end < log.logEndOffset
             answer.content = .batches(batches.bytes)
             try checkRepeated(fetch, batches.bytes, by: leader)
@@ -122,6 +130,26 @@ extension Replica {
             return failure
         }
         return answer
+    }
+
+    /// P24: a follower passes a purged tombstone or marker only if its log cannot hold what that one hid.
+    private func mayContinue(
+        _ fetch: FollowerFetch, with batches: ReadBatches, from leader: LeadingReplica
+    ) -> Bool {
+        // A corrupt replica, which asks without a high watermark, appends nothing before it has asked again.
+        guard fetch.position < leader.purgeableEnd, fetch.highWatermark >= 0,
+            !BrokenRule.servePastPurge.isBroken
+        else { return true }
+        return leader.purges.admit(fetch.follower, upTo: batches.end) {
+            var index = batches.bytes.readerIndex
+            while index < batches.bytes.writerIndex,
+                let header = try? RecordBatchHeader(batches.bytes, at: index)
+            {
+                if header.isPurged { return true }
+                index += header.totalSize
+            }
+            return false
+        }
     }
 
     /// What follows on the follower's position, if it is in memory, or has been read for it before;

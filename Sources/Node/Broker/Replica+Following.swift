@@ -114,7 +114,7 @@ extension Replica {
         switch delivery.content {
         case .diverging(let end):
             return .diverging(end)
-        case .failed(.offsetOutOfRange):
+        case .purged, .failed(.offsetOutOfRange):
             return .outOfRange
         case .failed(let code):
             environment.logger.debug(
@@ -159,7 +159,14 @@ extension Replica {
         _ action: PartitionFollower.Action, _ delivery: FollowerDelivery,
         for follower: FollowingReplica, _ log: Log
     ) throws(LogError) -> FollowerReceipt {
-        if let lost = follower.core.committedRecordsLost(by: action) {
+        if case .purged = delivery.content, case .restart = action {
+            environment.logger.warning(
+                """
+                the leader has purged tombstones or transaction markers that this replica never received \
+                (delete.retention.ms); copying the whole log again
+                """,
+                metadata: ["partition": "\(name)", "logEndOffset": "\(log.logEndOffset)"])
+        } else if let lost = follower.core.committedRecordsLost(by: action) {
             noteLoss(of: lost, to: follower)
         }
         switch action {
@@ -179,7 +186,11 @@ extension Replica {
             follower.core.appended(to: offsets.upperBound, lastEpoch: log.latestEpoch)
             wake()
         case .truncate(let end):
-            return cut(.truncate(to: end))
+            // P24: after an unclean election, compaction may have removed records in favour of those that are lost.
+            let mayLackRecords =
+                settings.compaction != nil
+                && end < max(follower.highWatermark, log.firstDirtyOffset)
+            return cut(mayLackRecords ? .restart(at: log.logStartOffset) : .truncate(to: end))
         case .restart(let start):
             return cut(.restart(at: start))
         }

@@ -128,7 +128,7 @@ final class ReplicaSearch: @unchecked Sendable {
         let aborted = try abortedRecords(among: sifted, of: log)
         guard sifted.batches.readableBytes > 0 else {
             // In a later turn, since any number of segments may be passed over at once.
-            return replica.eventLoop.execute { self.advance(past: sifted, stoppedAt: nil) }
+            return replica.eventLoop.executeYielding { self.advance(past: sifted, stoppedAt: nil) }
         }
         let ticket = replica.environment.workers.perform(
             for: owner, maxBytes: Compression.maxDecompressedBytes, on: replica.eventLoop

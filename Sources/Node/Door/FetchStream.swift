@@ -133,7 +133,7 @@ final class FetchStream: @unchecked Sendable {
             return call.finish()
         }
         // The next fetch comes in a later turn of the loop: one long log must not hold it.
-        callLoop.execute { self.fetch() }
+        callLoop.executeYielding { self.fetch() }
     }
 
     private func close() {

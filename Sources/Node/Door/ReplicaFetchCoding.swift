@@ -118,8 +118,11 @@ enum ReplicaFetchCoding {
             entry.writeProtobufField(6, varint: answer.logStartOffset.rawValue)
             switch answer.content {
             case .failed(let code):
-                entry.writeProtobufHead(3, length: code.name.utf8.count)
-                entry.writeString(code.name)
+                entry.writeError(code)
+            case .purged:
+                // A follower of 0.9.0 ignores the flag, and restarts its log because of the error.
+                entry.writeError(.offsetOutOfRange)
+                entry.writeProtobufField(13, varint: 1)
             case .diverging(let end):
                 entry.writeProtobufField(7, varint: Int64(end.epoch.rawValue))
                 entry.writeProtobufField(8, varint: end.endOffset.rawValue)
@@ -179,6 +182,7 @@ enum ReplicaFetchCoding {
             highWatermark: 0, logStartOffset: 0, hasMore: false, content: .batches(ByteBuffer()))
         var size = 0
         var error: ErrorCode?
+        var isPurged = false
         var divergingEpoch: LeaderEpoch?
         var divergingEnd: Offset = 0
         while let (number, value) = reader.nextField() {
@@ -199,6 +203,7 @@ enum ReplicaFetchCoding {
             case (10, .varint(let bits)): size = Int(truncatingIfNeeded: bits)
             case (11, .varint(let bits)): answer.hasMore = bits != 0
             case (12, .varint(let bits)): answer.question = bits
+            case (13, .varint(let bits)): isPurged = bits != 0
             default: break
             }
         }
@@ -207,7 +212,7 @@ enum ReplicaFetchCoding {
         else { throw malformed }
         answer.id = partition
         if let error {
-            answer.content = .failed(error)
+            answer.content = isPurged ? .purged : .failed(error)
         } else if let divergingEpoch {
             answer.content = .diverging(EpochEnd(epoch: divergingEpoch, endOffset: divergingEnd))
         }
@@ -247,6 +252,11 @@ private struct PartitionID {
 }
 
 extension ByteBuffer {
+    fileprivate mutating func writeError(_ code: ErrorCode) {
+        writeProtobufHead(3, length: code.name.utf8.count)
+        writeString(code.name)
+    }
+
     fileprivate mutating func writePartition(_ id: TopicPartition) {
         writeProtobufHead(1, length: 16)
         writeInteger(id.topic.high)

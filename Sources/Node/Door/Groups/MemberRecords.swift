@@ -363,7 +363,8 @@ final class MemberRecords: @unchecked Sendable {
                 reading.lastEpoch = piece.lastEpoch ?? reading.lastEpoch
             }
             // Reading goes on in a later turn, so that one long log does not hold up the event loop.
-            eventLoop.assumeIsolated().execute { self.proceed(reading) }
+            let bound = NIOLoopBound(reading, eventLoop: eventLoop)
+            eventLoop.executeYielding { self.proceed(bound.value) }
         }
         resumeThosePaused()
     }

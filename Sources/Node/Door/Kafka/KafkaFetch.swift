@@ -280,7 +280,7 @@ final class KafkaFetch: @unchecked Sendable {
                 // There was no memory while others were read, and now one of these may wait for some.
                 for part in passedOver { session.makeDue(part) }
                 passedOver = []
-                return call.eventLoop.execute { self.readRound() }
+                return call.eventLoop.executeYielding { self.readRound() }
             }
             let isEnough =
                 isUrgent || !passedOver.isEmpty || readBytes + seenBytes >= minBytes
