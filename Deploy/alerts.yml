@@ -102,6 +102,12 @@ groups:
           description: >-
             Lines "a call took long" in the brokers' logs name clients and trace ids. Compare the brokers' disks, their
             CPU time and `millrace_event_loop_delay_seconds`; `millrace topic hot` shows what is busy.
+      - alert: MillraceCertificateExpiring
+        expr: millrace_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.path }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          description: Replace the file; the node reloads it without a restart.
       - alert: MillraceErrorsLogged
         expr: sum by (instance) (increase(millrace_log_messages_total{level=~"error|critical"}[10m])) > 0
         labels: { severity: warning }

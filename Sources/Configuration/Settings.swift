@@ -78,6 +78,11 @@ package struct Settings: Sendable {
     package let tlsAuthorities = Setting(
         "ssl.ca.location", .words("a file"), default: nil, "those that the system trusts",
         documentation: "The authorities that sign the certificates of nodes and clients, in PEM.")
+    package let certificateExpiryWarning = Setting(
+        "ssl.certificate.expiry.warning.ms", .milliseconds(0...Int64(365 * 86_400_000)),
+        default: .seconds(14 * 86_400),
+        documentation: "How long before a certificate expires `millrace cluster health` reports it."
+    )
     package let clientCertificates = Setting(
         "ssl.client.auth", .choice, default: NodeConfiguration.ClientCertificates.unasked,
         documentation: "Whether clients and other nodes are asked for a certificate.")

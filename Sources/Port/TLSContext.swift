@@ -16,6 +16,14 @@ package final class TLSContext: Sendable {
     private struct Loaded {
         var contents: [[UInt8]?]
         var context: NIOSSLContext
+        var expiries: [Expiry]
+    }
+
+    /// When the certificates of a file stop working.
+    package struct Expiry: Sendable {
+        package var path: String
+        /// Seconds since 1970.
+        package var time: Int64
     }
 
     private let role: Role
@@ -35,6 +43,9 @@ package final class TLSContext: Sendable {
         self.role = role
         self.paths = paths
     }
+
+    /// The expiry of the certificate chain and of the CA certificates that are in use.
+    package var expiries: [Expiry] { loaded.withLock { $0.expiries } }
 
     /// Reads the files again, for connections that begin from now on, and tells whether they have changed.
     ///
@@ -121,9 +132,15 @@ package final class TLSContext: Sendable {
             configuration.certificateVerification =
                 requires ? .noHostnameVerification : asks ? .optionalVerification : .none
         }
+        // A chain needs all of its certificates. During a rotation the CA file also holds the old CA, so its newest counts.
+        let times = [authorities?.map(\.notValidAfter).max(), chain?.map(\.notValidAfter).min()]
+        let expiries = zip(paths, times).compactMap { path, time in
+            time.map { Expiry(path: path ?? "", time: Int64($0)) }
+        }
         do {
             return Loaded(
-                contents: contents, context: try NIOSSLContext(configuration: configuration))
+                contents: contents, context: try NIOSSLContext(configuration: configuration),
+                expiries: expiries)
         } catch {
             throw Failure(
                 .invalidConfig, "\(paths[2] ?? "") is not the key of \(paths[1] ?? ""): \(error)")

@@ -83,6 +83,8 @@ extension ClusterTests {
                                 contentsOf: folder.appendingPathComponent(file), encoding: .utf8)))
                 }
                 used.subtract(names(in: third.text))
+                // Only with TLS; `Security` checks it.
+                used.remove("millrace_certificate_expiry_timestamp_seconds")
                 // Some are there only when disks and groups have been looked at.
                 var lacking = 0.0
                 try await eventually("everything is served that Deploy uses: \(used.sorted())") {
@@ -95,6 +97,43 @@ extension ClusterTests {
                     return used.isEmpty
                 }
                 #expect(lacking > 0)
+            }
+        }
+
+        @Test(
+            "The lag metric counts assigned partitions without a commit, as `group describe` does")
+        func lag() async throws {
+            struct Group: Decodable { var lag: Int }
+            try await Cluster.with { cluster in
+                try await cluster.millrace("topic", "create", "t", "--partitions", "3")
+                let group = ReadingGroup(cluster, reading: "t", "--from-beginning")
+                let member = try group.join()
+                try await group.awaitMembers(1)
+                // It keeps its partitions until its session ends, and commits nothing.
+                member.send(SIGSTOP)
+                defer { member.send(SIGKILL) }
+                try group.write(100)
+                try await group.finishWriting()
+                let page = try await get("/metrics", at: cluster.port, on: cluster)
+                #expect(value(#"millrace_group_lag_records{group="g",topic="t"}"#, in: page) == 100)
+                #expect(
+                    try await cluster.millrace("group", "describe", "g", as: Group.self).lag == 100)
+            }
+        }
+
+        @Test("Health does not say that all is well while a node does not respond")
+        func unresponsiveNode() async throws {
+            // The session outlasts the test, so that only the missing response shows.
+            let settings = ["broker.session.timeout.ms=120000"]
+            try await Cluster.with(brokers: 2, settings: settings) { cluster in
+                try await eventually("all is well") {
+                    try await cluster.attempt("cluster", "health").output.contains("All is well")
+                }
+                try cluster.send(SIGSTOP, to: 2)
+                defer { try? cluster.send(SIGCONT, to: 2) }
+                let result = try await cluster.attempt("cluster", "health")
+                #expect(result.exitCode == 1)
+                #expect(result.output.contains("broker 2: it does not respond to broker 1"))
             }
         }
 

@@ -7,7 +7,10 @@ struct ClusterHealthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "health",
         abstract: "Say in one sentence how the cluster is, and what to do.",
-        discussion: "The exit code is 0 if there is nothing to do, else 1.")
+        discussion: """
+            "All is well" means that every node has responded and that nothing is stuck. Further problems \
+            follow the sentence, one per line. The exit code is 0 if there is nothing to do, else 1.
+            """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -39,18 +42,48 @@ struct ClusterHealthCommand: AsyncParsableCommand {
                         topic: $0.topic, partition: $0.description.partition,
                         isOffline: $0.isOffline, isUnderMinISR: $0.isUnderMinISR)
                 }
-                facts.problems = try await admin.surveyNodes().reports.sorted { $0.id < $1.id }
-                    .flatMap { report in
-                        report.problems.map { "\(report.role.rawValue) \(report.id): \($0)" }
-                    }
+                facts.problems = try await Self.problems(
+                    of: cluster.nodes, except: facts.fencedBrokers + facts.silentVoters, admin)
                 return HealthSummary(facts)
             }
         }
+        let others = health.problems.filter { !health.sentence.contains($0) }
         printResult(
             output.output,
             json: .object([
                 ("healthy", .bool(health.isGood)), ("sentence", .string(health.sentence)),
-            ]), text: [health.sentence])
+                ("problems", .array(health.problems.map { .string($0) })),
+            ]), text: [health.sentence] + others.map { "- \($0)" })
         if !health.isGood { throw ExitCode(1) }
+    }
+
+    /// What the nodes report. A node that reports nothing is a problem too, since nothing proves that it works.
+    ///
+    /// - Parameter down: nodes that are known to be down, which the summary names anyway.
+    private static func problems(
+        of nodes: [Millrace.NodeDescription], except down: [Int32], _ admin: Admin
+    ) async throws -> [String] {
+        let reports = try await admin.surveyNodes().reports
+        let witness = reports.filter { $0.role == .broker && !down.contains($0.id) }
+            .min { $0.id < $1.id }
+        var relayed: [Int32: [String]]?
+        if let witness { relayed = try? await admin.problemsOfNodes(reachedBy: witness.address) }
+        return nodes.flatMap { node -> [String] in
+            let own = reports.first { $0.id == node.id && $0.role == node.role }?.problems
+            var problems = own ?? relayed?[node.id] ?? []
+            let advice =
+                "check that it runs and can be reached at its address in `millrace cluster`"
+            if !down.contains(node.id) {
+                if let witness, let relayed, relayed[node.id] == nil {
+                    problems.append("it does not respond to broker \(witness.id); \(advice)")
+                } else if node.id == witness?.id, relayed == nil {
+                    problems.append(
+                        "it did not report which nodes it reaches; run this command again")
+                } else if own == nil, relayed == nil {
+                    problems.append("it does not respond; \(advice)")
+                }
+            }
+            return problems.map { "\(node.role.rawValue) \(node.id): \($0)" }
+        }
     }
 }

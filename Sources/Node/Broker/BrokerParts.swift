@@ -156,7 +156,7 @@ final class BrokerParts: @unchecked Sendable {
                 }, standing: standing),
             node: NodeService(
                 clusterID: clusterID, local: local, metadata: metadata, replicas: replicas,
-                load: load,
+                load: load, measures: measures,
                 quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() }),
             partitions: markers.partitions, producerIDs: producerIDs,
             logDirs: LogDirsService(local: local, replicas: replicas),

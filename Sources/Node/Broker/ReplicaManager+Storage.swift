@@ -254,7 +254,10 @@ extension ReplicaManager {
                 initialDelay: interval, delay: interval
             ) { [unowned self] _ in
                 for shard in shards {
-                    shard.eventLoop.execute { [self] in checkpoint(shard) }
+                    shard.eventLoop.execute { [self] in
+                        checkpoint(shard)
+                        shard.detectStalls(transactionTimeout: options.node.transactionMaxTimeout)
+                    }
                 }
             }
         }

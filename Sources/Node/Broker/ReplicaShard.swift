@@ -11,7 +11,7 @@ import Synchronization
 /// The replicas of one data event loop, and what they share: what is known of brokers, the timer, and the way
 /// back for flush results.
 final class ReplicaShard: @unchecked Sendable {
-    // Sendable: but for `flushed`, which has its own lock, everything is touched on `eventLoop` only.
+    // Sendable: but for `flushed` and `stalls`, which have their own locks, everything is touched on `eventLoop` only.
 
     private struct FlushResult: Sendable {
         var replica: Replica
@@ -68,6 +68,9 @@ final class ReplicaShard: @unchecked Sendable {
     var writeWaits = WaitCounts()
     /// Those whose logs are flushed at the end of this turn of the loop.
     private var unflushed: [Replica] = []
+    private var stallDetector = StallDetector()
+    /// What the last `detectStalls` found, each in a sentence; a lock, so that it can be read while the loop is busy.
+    let stalls = Mutex<[String]>([])
     // A lock, because flusher threads report here: many results cross over in one hop.
     private let flushed = Mutex<[FlushResult]>([])
 
@@ -214,6 +217,18 @@ final class ReplicaShard: @unchecked Sendable {
             byDisk[ObjectIdentifier(disk), default: (disk, [:])].logs[replica.name] = checkpoint
         }
         return Array(byDisk.values)
+    }
+
+    /// Looks for partitions that make no progress.
+    ///
+    /// - Parameter transactionTimeout: the longest that a transaction may stay open.
+    func detectStalls(transactionTimeout: Duration) {
+        eventLoop.preconditionInEventLoop()
+        let samples = replicas.values.flatMap {
+            $0.stallSamples(transactionTimeout: transactionTimeout)
+        }
+        let findings = stallDetector.update(samples, now: now)
+        stalls.withLock { $0 = findings }
     }
 
     /// Ends all service here; the logs are the caller's to close.

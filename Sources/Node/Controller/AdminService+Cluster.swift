@@ -18,7 +18,7 @@ extension AdminService {
     func describeNode() -> NodeDescription {
         NodeDescription(
             clusterID: clusterID, id: local, quorum: quorum.view(), image: controller.committed,
-            problems: [])
+            problems: processProblems())
     }
 
     func unregisterBroker(_ broker: NodeID, _ call: ServiceCall<Void>) {

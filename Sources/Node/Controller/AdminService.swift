@@ -14,6 +14,8 @@ final class AdminService: @unchecked Sendable {
     let local: NodeID
     let controller: ActiveController
     let quorum: any QuorumControl
+    /// Findings about this process that are not about the quorum.
+    var processProblems: () -> [String] = { [] }
     /// The last answer of `describeChanges`, for which consoles ask again and again; committed records never change.
     var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
     /// The last work that `inTurn` was given.

@@ -87,6 +87,7 @@ final class ControllerParts: @unchecked Sendable {
         monitor = ControllerMonitor(
             configuration, node: measures, eventLoop: eventLoop, quorum: quorum,
             controller: controller, forwarder: forwarder)
+        admin.processProblems = { measures.problems }
         measures.registry.beginCountingElections()
         controller.onElections = { measures.registry.count($0) }
         controller.onConfigs = { measures.follow($0) }

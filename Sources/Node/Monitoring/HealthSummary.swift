@@ -38,6 +38,8 @@ package struct HealthSummary: Sendable, Equatable {
     package let sentence: String
     /// Whether nobody has to do anything.
     package let isGood: Bool
+    /// All that nodes report, of which the sentence has at most one.
+    package private(set) var problems: [String] = []
 
     package init(sentence: String, isGood: Bool) {
         self.sentence = sentence
@@ -85,7 +87,8 @@ package struct HealthSummary: Sendable, Equatable {
             self.init(
                 sentence: problem
                     + (problems.count > 1
-                        ? " (and \(problems.count - 1) more: millrace cluster)" : ""),
+                        ? " (and \(problems.count - 1) more: `millrace cluster health` lists them)"
+                        : ""),
                 isGood: false)
         } else if !troubled.isEmpty {
             self.init(
@@ -105,6 +108,7 @@ package struct HealthSummary: Sendable, Equatable {
                     + "\(counted(facts.brokers, "broker")), and \(partitions)" + note,
                 isGood: true)
         }
+        self.problems = problems
     }
 
     private static func count(_ partitions: [Trouble]) -> String {

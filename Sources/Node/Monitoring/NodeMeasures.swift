@@ -13,6 +13,7 @@ final class NodeMeasures: Sendable {
     private struct Sources {
         var calls: [CallMeters] = []
         var listeners: [Listener] = []
+        var tls: TLSContext?
     }
 
     /// Is told of slow and failed calls.
@@ -45,7 +46,28 @@ final class NodeMeasures: Sendable {
     func add(_ calls: CallMeters) { sources.withLock { $0.calls.append(calls) } }
 
     func add(_ listeners: NodeListeners) {
-        sources.withLock { $0.listeners = Array(listeners.all.values) }
+        sources.withLock { sources in
+            sources.listeners = Array(listeners.all.values)
+            sources.tls = listeners.serverTLS
+        }
+    }
+
+    private var certificates: [TLSContext.Expiry] { sources.withLock { $0.tls }?.expiries ?? [] }
+
+    /// The certificates that have expired or soon will, each in a sentence with the next step.
+    var problems: [String] {
+        certificates.compactMap { certificate in
+            let left = Duration.seconds(certificate.time - SystemClock.unixMilliseconds / 1_000)
+            guard left < configuration.certificateExpiryWarning else { return nil }
+            let hours = left.components.seconds / 3_600
+            let when =
+                left <= .zero
+                ? "has expired"
+                : "expires in \(hours < 48 ? counted(hours, "hour") : counted(hours / 24, "day"))"
+            return
+                "the certificate in \(certificate.path) \(when); replace the file, which is reloaded "
+                + "without a restart, and run `millrace cluster health` again"
+        }
     }
 
     func measure(into samples: inout MetricSamples) {
@@ -58,6 +80,13 @@ final class NodeMeasures: Sendable {
             ])
         ProcessMeasures.add(to: &samples, start: start)
         samples.add(NodeMetrics.connections, listeners.reduce(0) { $0 + $1.connectionCount })
+        // One file may hold both the chain and the CA.
+        for (path, time) in Dictionary(
+            certificates.map { ($0.path, $0.time) }, uniquingKeysWith: min
+        )
+        .sorted(by: <) {
+            samples.add(NodeMetrics.certificateExpiry, time, [("path", path)])
+        }
         for calls in calls { calls.collect(into: &samples) }
         registry.collect(into: &samples)
     }

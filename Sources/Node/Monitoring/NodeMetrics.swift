@@ -24,6 +24,9 @@ enum NodeMetrics {
         "millrace_ready", "Whether the node serves, as /readyz says it.")
     static let connections = Metric.gauge(
         "millrace_connections", "Open connections of clients and other nodes.")
+    static let certificateExpiry = Metric.gauge(
+        "millrace_certificate_expiry_timestamp_seconds",
+        "When the TLS certificates in a file expire, in seconds since 1970.")
     static let metadataOffset = Metric.gauge(
         "millrace_metadata_offset", "Up to where the node has applied the metadata log.")
     static let knowsLeader = Metric.gauge(

@@ -12,6 +12,8 @@ struct NodeListeners: Sendable {
 
     /// By name.
     private(set) var all: [String: Listener] = [:]
+    /// `nil` if no listener has TLS.
+    let serverTLS: TLSContext?
     private var upkeep: [Task<Void, Never>] = []
 
     /// Opens all of `listeners`, each with the same doors.
@@ -19,6 +21,7 @@ struct NodeListeners: Sendable {
         _ configuration: NodeConfiguration, doors: [any Door], security: NodeSecurity,
         group: any EventLoopGroup, logger: Logger
     ) async throws {
+        serverTLS = security.serverTLS
         let tls = security.serverTLS.map { context in
             TLSDoor(context) { security.authenticator.identify($0, certificate: $1) }
         }

@@ -12,6 +12,7 @@ struct NodeService: Sendable {
     let metadata: BrokerMetadata
     let replicas: ReplicaManager
     let load: LoadReporter
+    let measures: NodeMeasures
     /// The quorum as this broker sees it.
     let quorum: @Sendable () async throws -> QuorumView
 
@@ -56,7 +57,8 @@ struct NodeService: Sendable {
             ]
         return bad
             + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }
-            + setAside + replicas.environment.lostRecords.notes
+            + setAside + replicas.stalls + measures.problems
+            + replicas.environment.lostRecords.notes
     }
 }
 

@@ -262,7 +262,7 @@ def new_certificates_and_restarts_cost_no_record(binary):
         writer.start()
         for turn in range(3):
             old = shown()
-            certify("next", "/CN=node")
+            certify("next", "/CN=node", days=3 if turn == 1 else 365)
             os.replace("next.pem", "node.pem")
             if turn == 0:
                 eventually("half a pair is noticed", lambda: "can't be renewed" in cluster.log(1))
@@ -270,6 +270,13 @@ def new_certificates_and_restarts_cost_no_record(binary):
             os.replace("next.key", "node.key")
             new = {ssl.PEM_cert_to_DER_cert(Path("node.pem").read_text())}
             eventually("all nodes show the new certificate", lambda: shown() == new)
+            if turn == 1:
+                text = cluster.run("cluster health", code=1)
+                assert len(re.findall(r"the certificate in \S*node.pem expires in [23] days", text)) == 4, text
+                metrics = cluster.open("/metrics", listener="SSL", certificate="admin").read().decode()
+                expiry = re.search(r'millrace_certificate_expiry_timestamp_seconds\S*node.pem"} (\S+)', metrics)
+                assert 2 < (float(expiry[1]) - time.time()) / 86400 <= 3, expiry
+        eventually("health has no finding", lambda: "All is well" in cluster.begin("cluster health").communicate()[0])
         for node in list(cluster.nodes):
             eventually("the node may stop", lambda: node == CONTROLLER or cluster.call(
                 "/safe-to-stop", listener="SSL", node=node, certificate="admin")[0] == 200)

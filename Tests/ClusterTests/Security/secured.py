@@ -42,11 +42,11 @@ def openssl(arguments, data=None):
     return subprocess.run(["openssl", *arguments.split()], input=data, capture_output=True, check=True).stdout
 
 
-def certify(name, subject, authority="ca"):
+def certify(name, subject, authority="ca", days=365):
     """Makes NAME.pem and NAME.key; without an authority they are those of a new one."""
     signed = (f"-CA {authority}.pem -CAkey {authority}.key -addext basicConstraints=CA:FALSE"
               f" -addext subjectAltName=IP:{HOST}") if authority else ""
-    openssl(f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj {subject}"
+    openssl(f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days {days} -subj {subject}"
             f" -keyout {name}.key -out {name}.pem {signed}")
 
 
