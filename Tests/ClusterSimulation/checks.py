@@ -3,8 +3,9 @@
 import json
 import math
 
-from cluster import TOPIC
+from cluster import TABLE, TOPIC
 from disks import Logs
+from health import Health
 from quorum import Quorum
 
 MIN_ISR = 2
@@ -17,9 +18,12 @@ class Checks:
         # The seconds that each step of healing may take.
         self.patience = cluster.plan.get("patience", 120)
         self.quorum = Quorum(cluster)
+        self.health = Health(cluster, self.quorum)
         # By partition: the highest offset that a client knows to be committed, and its value.
         self.committed = {}
         self.confirmed_topics = set()
+        # By partition: its leader before the last change of the metadata.
+        self.leaders = {}
         cluster.watch = self.watch
         self.check_notes()
 
@@ -38,6 +42,7 @@ class Checks:
         if self.quorum.committed is not before:
             for partition in self.committed:
                 self.check_held(partition, "committed")
+            self.check_leaders()
         for name, command in self.cluster.creations.items():
             if name not in self.confirmed_topics and command.exit_code == 0:
                 self.confirmed_topics.add(name)
@@ -67,6 +72,16 @@ class Checks:
             if node not in holders and not is_excused:
                 self.fail("P3", f"{text}, and is not on the disk of {node} in {state}")
 
+    def check_leaders(self):
+        """C16: a broker that has been unreachable since it started takes no partition from another in-sync replica."""
+        cluster, metadata = self.cluster, self.quorum.metadata
+        for key, it in metadata.partitions.items():
+            before = self.leaders.get(key)
+            self.leaders[key] = it.leader
+            since = cluster.unreachable.get(it.leader, math.inf)
+            if before != it.leader and before in it.isr and metadata.registered.get(it.leader, 0) > since:
+                self.fail("C16", f"broker {it.leader}, which no peer can reach, took {it} from {before}")
+
     def check_notes(self):
         """R7, R8: the metadata that brokers have noted as committed is on a majority, and stays."""
         for node in self.cluster.brokers:
@@ -87,12 +102,18 @@ class Checks:
         self.expect(self.topic_trouble, "R7")
         self.expect(self.folder_trouble, "B10")
         self.expect(self.replica_trouble, "P6")
+        self.expect(self.table_trouble, "P24")
+        # What an operator's disks have lost stays a finding until the operator acts.
+        if not self.cluster.destroyed:
+            self.expect(self.health.false_alarm, "H2")
 
     def expect(self, find_trouble, rule="wedge"):
         """Waits until `find_trouble` has nothing to tell."""
         end = self.cluster.now + self.patience
         while trouble := find_trouble():
             if self.cluster.now > end:
+                if rule == "wedge" and self.health.says_all_is_well() and find_trouble():
+                    self.history.break_rule("H1", f"health says that all is well, but {trouble}")
                 self.fail(rule, f"{self.patience} s after the faults {trouble}")
             self.cluster.wait(0.5)
 
@@ -124,7 +145,7 @@ class Checks:
 
     def judge_clients(self):
         cluster, history = self.cluster, self.history
-        producers = [client for name, client in cluster.clients.items() if name[0] == "p"]
+        producers = [client for name, client in cluster.clients.items() if name[0] in "pk"]
         if not cluster.finish(producers, self.patience):
             waiting = sorted(history.sends.keys() - history.written.keys())
             self.fail(
@@ -164,6 +185,22 @@ class Checks:
                 for name in self.deleted_topics():
                     if f"{name}-0/" in self.cluster.machines.names(node, f"/data/{disk}"):
                         return f"broker {node} still has a log of the deleted topic {name}"
+
+    def table_trouble(self):
+        """P24: all replicas of a compacted topic give a read_committed consumer the same result, and the right one."""
+        metadata = self.quorum.metadata
+        for topic in sorted(name for name in metadata.topics if name == TABLE or name.startswith("__")):
+            for number in range(sum(key[0] == metadata.topics[topic] for key in metadata.partitions)):
+                # A flipped bit may not have been noticed yet.
+                nodes = [
+                    node for node in metadata.partition(topic, number).replicas
+                    if self.cluster.destroyed.get(node) != math.inf]
+                results = [self.logs.committed_table(node, f"{topic}-{number}") for node in nodes]
+                for node, result in zip(nodes, results):
+                    if topic == TABLE and (trouble := self.history.table_trouble(result[0])):
+                        return f"the replica of {TABLE} on {node} {trouble}"
+                    if result != results[0]:
+                        return f"{topic}-{number} on {node} differs from that on {nodes[0]}"
 
     def replica_trouble(self):
         for number in range(self.cluster.plan["partitions"]):

@@ -3,6 +3,8 @@
 import base64
 import heapq
 import math
+import sys
+from pathlib import Path
 
 from history import History
 from machines import Machines
@@ -10,6 +12,8 @@ from plan import FIRST_BROKER, MACHINES, OPERATOR
 from planted import FORGOTTEN
 
 TOPIC = "work"
+# With short timers: a compacted topic, and one with retention.
+TABLE, RECENT = "table", "recent"
 
 
 class RuleBroken(Exception):
@@ -21,7 +25,8 @@ class Cluster:
         self.plan, self.options, self.write = plan, options, write
         self.machines = Machines(options.machines, plan["seed"], options.trace, options.core)
         self.machines.set_chances(plan["preemption"], plan["latency"], plan["jitter"])
-        self.history = History()
+        self.timers = plan.get("timers")
+        self.history = History(forgets_producers=bool(self.timers) and self.timers["producer ids"] < 3600)
         self.history.undisturbed = lambda name: self.is_undisturbed(self.clients[name].machine, 1)
         self.actions, self.action_count = [], 0
         # Called whenever the director has the turn, with the words of each line that clients have said.
@@ -39,6 +44,8 @@ class Cluster:
         self.removals = {}
         # The nodes that are kept down, that wait for their service manager, and that have an empty disk.
         self.down, self.restarting, self.unformatted = set(), set(), set()
+        # By broker: since when connections to it are dropped.
+        self.unreachable = {}
         # By machine: until when it may stand still.
         self.disturbed = {}
         # By node: until when it may lose what it has made durable.
@@ -122,7 +129,19 @@ class Cluster:
                 "message.max.bytes": 65536,
                 "offsets.topic.num.partitions": 2, "broker.rack": f"rack-{node % 2}",
             }
+        if node in self.brokers and self.timers:
+            settings |= {
+                "producer.id.expiration.ms": self.milliseconds("producer ids"),
+                "transactional.id.expiration.ms": self.milliseconds("transactional ids"),
+                "offsets.retention.minutes": 1, "offsets.retention.check.interval.ms": 1000,
+                "log.retention.check.interval.ms": 500, "log.segment.delete.delay.ms": 100,
+                "log.cleaner.backoff.ms": 500, "log.cleaner.dedupe.buffer.size": 1 << 20,
+                "offsets.topic.segment.bytes": 1024,
+            }
         return [part for key, value in settings.items() for part in ("--set", f"{key}={value}")]
+
+    def milliseconds(self, timer):
+        return round(self.timers[timer] * 1000)
 
     def format_command(self, node):
         command = ["storage", "format", "--cluster-id", "simulated", "--ignore-formatted"]
@@ -153,11 +172,28 @@ class Cluster:
             self.fail("wedge", "the cluster does not start")
         if self.command("topic", "create", TOPIC, "--partitions", self.plan["partitions"]) is None:
             self.fail("wedge", "the new cluster makes no topic")
+        commands = []
         if self.plan.get("once"):
-            for command in ("topic create effects --partitions 2",
-                            "group configure queue --lock-ms 3000 --max-deliveries 1000"):
-                if self.command(*command.split()) is None:
-                    self.fail("wedge", f"the new cluster refuses: {command}")
+            commands += [
+                "topic create effects --partitions 2", "group configure queue --lock-ms 3000 --max-deliveries 1000"]
+        if self.timers:
+            commands += [
+                f"topic create {TABLE} --config cleanup.policy=compact --config segment.ms=300 "
+                + " ".join(f"--config {it}" for it in self.compaction_configs()),
+                f"topic create {RECENT} --config segment.ms=300 --config retention.ms={self.milliseconds('retention')}"]
+        for command in commands:
+            if self.command(*command.split()) is None:
+                self.fail("wedge", f"the new cluster refuses: {command}")
+
+    def compaction_configs(self):
+        return [f"delete.retention.ms={self.milliseconds('tombstones')}", "min.cleanable.dirty.ratio=0.01"]
+
+    def shorten_internal_timers(self, topics, done=frozenset()):
+        """Gives each internal topic the short timers soon after its first client has created it."""
+        new = {name for name in topics() if name.startswith("__")} - done
+        for name in sorted(new):
+            self.begin_command("topic", "alter", name, *(f"--set={it}" for it in self.compaction_configs()))
+        self.later(0.5, lambda: self.shorten_internal_timers(topics, done | new))
 
     def add_disk(self, node, disk):
         """Gives the node an empty disk, in the place of one of this name."""
@@ -241,6 +277,13 @@ class Cluster:
             [self.options.client, role, *[f"{key}={value}" for key, value in values.items()]],
             self.environment)
 
+    def start_kafka_client(self, name, role):
+        script = str(Path(__file__).with_name("kafka_client.py"))
+        self.clients[name] = self.machines.start(
+            min(OPERATOR + 1 + len(self.clients), MACHINES - 1), name,
+            [sys.executable, "-SB", script, role, name, self.bootstrap(), str(self.plan["seconds"])],
+            ["PYTHONHASHSEED=0"])
+
     def start_member(self):
         self.start_client(f"m{len(self.clients)}", "member", group="group", session=5)
 
@@ -258,6 +301,9 @@ class Cluster:
         for number in range(2 if plan.get("once") else 0):
             self.start_client(f"x{number}", "transform")
             self.start_client(f"w{number}", "work")
+        if self.timers:
+            self.start_kafka_client("kt", "table")
+            self.start_kafka_client("ki", "idle")
 
     def running_clients(self, prefix=""):
         return [

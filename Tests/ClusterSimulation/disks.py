@@ -3,6 +3,8 @@
 import struct
 
 HEADER = struct.Struct(">qiibIhi")
+# Attributes of a batch.
+TRANSACTIONAL, CONTROL = 16, 32
 
 
 def batches(content, position=0):
@@ -13,6 +15,32 @@ def batches(content, position=0):
         if magic != 2 or length < 49 or end > len(content):
             return
         yield content[position:end]
+        position = end
+
+
+def keyed_records(batch):
+    """The key and the value of each record in an uncompressed batch; None stands for null."""
+    position = 61
+
+    def varint():
+        nonlocal position
+        value = shift = 0
+        while True:
+            value, shift, position = value | (batch[position] & 127) << shift, shift + 7, position + 1
+            if batch[position - 1] < 128:
+                return value >> 1 ^ -(value & 1)
+
+    def field():
+        nonlocal position
+        length = varint()
+        position += max(0, length)
+        return batch[position - length:position] if length >= 0 else None
+
+    while position < len(batch):
+        end = varint() + position
+        # Attributes, timestamp and offset.
+        varint(), varint(), varint()
+        yield field(), field()
         position = end
 
 
@@ -47,6 +75,25 @@ class Logs:
             for name in self.machines.names(machine, f"/data/{disk}", True):
                 if name.startswith(log + "."):
                     yield f"/data/{disk}/{name[:-1]}"
+
+    def batches(self, machine, log):
+        for disk in self.disks[machine]:
+            for _, path in segments(self.machines, machine, f"/data/{disk}/{log}", False):
+                yield from batches(self.machines.read(machine, path))
+
+    def committed_table(self, machine, log):
+        """The last committed value of each key, the producers with an open transaction, and the log end offset."""
+        writes, pending, end = [], {}, 0
+        for batch in self.batches(machine, log):
+            base, _, _, _, _, attributes, last_delta = HEADER.unpack_from(batch)
+            producer, end, records = batch[43:51], base + last_delta + 1, list(keyed_records(batch))
+            if attributes & CONTROL:
+                records, is_commit = pending.pop(producer, []), records[0][0][3] == 1
+                writes += records if is_commit else []
+            elif records:
+                (pending.setdefault(producer, []) if attributes & TRANSACTIONAL else writes).append((base, records))
+        table = {key: value for _, records in sorted(writes, key=lambda it: it[0]) for key, value in records}
+        return {key: value for key, value in table.items() if value is not None}, set(pending), end
 
     def bits(self, machine, log):
         """All segments of a log as one number, which zeros behind the last batch do not change."""

@@ -151,6 +151,18 @@ class Faults:
             self.machines.cut(*way, **how)
         self.mend_after(time, lambda: [self.machines.mend(*way) for way in ways])
 
+    def _unreachable(self, fault, node, time):
+        """A broker restarts behind a firewall: it reaches everybody, and nobody can connect to it."""
+        def open_port():
+            self.machines.library.dropInbound(node, False)
+            del self.cluster.unreachable[node]
+
+        if node not in self.cluster.unreachable:
+            self.machines.library.dropInbound(node, True)
+            self.cluster.unreachable[node] = self.cluster.now
+            self._kill(fault, node, 0.5)
+            self.mend_after(time, open_port)
+
     def _loss(self, fault, node, time):
         self._cut(fault, node, time, loss=0.3)
 
@@ -319,6 +331,36 @@ class Faults:
             self.cluster.removals[command] = node, self.quorum.committed.end
         else:
             self.begin_command("quorum", "add-voter", self.cluster.voter(node))
+
+    def _unsafe_removal(self, fault, node, time):
+        """R25: one of three voters dies, and five seconds later the operator removes another one."""
+        cluster, voters = self.cluster, self.quorum.newest.voters
+        standbys = [it for it in sorted(voters) if it != self.quorum.leaders[max(self.quorum.leaders)]]
+        if len(voters) != 3 or len(standbys) != 2 or standbys[0] in cluster.down:
+            return
+        dead, other = standbys
+        self._kill(fault, dead, time)
+
+        def remove():
+            if not self.is_over and self.quorum.newest.voters == voters:
+                judge(self.begin_command("quorum", "remove-voter", other))
+
+        def judge(command):
+            if dead in cluster.down and self.quorum.newest.voters.keys() == voters.keys() - {other}:
+                cluster.fail("R25", f"voter {other} was removed while voter {dead} was down")
+            if dead in cluster.down and command.exit_code is None:
+                cluster.later(0.1, lambda: judge(command))
+
+        cluster.later(5, remove)
+
+    def _unsafe_command(self, fault, node, time):
+        """A broker dies, and the operator gives commands as if it ran, or as if another one had died."""
+        self._kill(fault, node, time)
+        others = [it for it in self.cluster.brokers if it != node]
+        target = ",".join(map(str, [node, *self.chance.sample(others, 2)]))
+        for command in (("cluster", "unregister", self.chance.choice(others)), ("partition", "elect"),
+                        ("partition", "reassign", TOPIC, "--no-wait", "--to", target)):
+            self.cluster.later(self.chance.uniform(1, 5), lambda it=command: self.is_over or self.begin_command(*it))
 
     def _handed_over(self, fault, node, time):
         self.begin_command("quorum", "transfer")

@@ -4,8 +4,12 @@
 class History:
     """Everything that the clients of one run have said, and which rules that breaks."""
 
-    def __init__(self):
+    def __init__(self, forgets_producers):
         self.violations = []
+        # T1 and T3 hold only while producer state is kept: a retry that comes later is appended again.
+        self.forgets_producers = forgets_producers
+        # By key of the compacted topic: the last that its producer has said of it.
+        self.keys = {}
         # By value: when it was sent, to which partition, and the highest offset acknowledged before.
         self.sends = {}
         # By value: the offset.
@@ -32,6 +36,8 @@ class History:
 
     def hear(self, now, client, line):
         word, *rest = line.split(" ")
+        if word in ("putting", "put", "deleting", "deleted", "hidden"):
+            self.keys[rest[0]] = word
         handler = getattr(self, "_" + word, None)
         if handler:
             handler(now, client, rest)
@@ -57,6 +63,9 @@ class History:
 
     def _failed(self, now, client, rest):
         self.failed.add(rest[1])
+
+    def _forgotten(self, now, client, rest):
+        self.break_rule("T2", f"{client} was refused with UNKNOWN_PRODUCER_ID")
 
     def _see(self, client, partition, offset, value, how):
         known = self.values.setdefault((partition, offset), (value, client))
@@ -159,6 +168,9 @@ class History:
         places = {}
         last = {}
         for (partition, offset), value in sorted(found.items()):
+            if value in places and self.forgets_producers:
+                places[value] = offset if offset == self.written.get(value) else places[value]
+                continue
             if value in places:
                 self.break_rule(
                     "T1", f"{value} is there twice: at {places[value]} and {offset} of partition"
@@ -180,6 +192,13 @@ class History:
                     "P13", f"{client} had {value} at offset {offset} of partition {partition},"
                     " and it is gone")
         return found
+
+    def table_trouble(self, table):
+        """Compares what a read_committed consumer would have of the compacted topic with what was committed."""
+        for key, word in self.keys.items():
+            if word in ("put", "deleted", "hidden") and (key.encode() in table) != (word == "put"):
+                return {"put": "lacks the committed", "deleted": "has the deleted", "hidden": "has the aborted"}[
+                    word] + f" key {key}"
 
     def judge_group(self, found):
         missing = sorted(place for place in found if place not in self.read_by_group)

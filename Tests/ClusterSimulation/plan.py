@@ -14,6 +14,8 @@ KINDS = {
     "log moved": 3, "rolling": 1, "rot": 2, "empty disk": 1, "new disk": 1, "old disk": 1,
     "topic made": 4, "topic deleted": 2, "voter changed": 3, "handed over": 1,
 }
+# Mistakes of operators. They have their own chance, so that a seed keeps the other faults that it always had.
+MISTAKES = ("unreachable", "unsafe removal", "unsafe command")
 DESTRUCTIVE = ("rot", "empty disk", "new disk", "old disk")
 
 
@@ -28,7 +30,7 @@ def make_scene(name, seed):
         "scene": name, "controllers": 3, "brokers": 3, "partitions": 1, "directories": 1,
         "producers": 1, "members": 0, "readers": 0, "size": 10, "pause": 200, "snapshots": 3600,
         "patience": 30, "seconds": max(fault["at"] + fault["for"] for fault in faults) + 0.5}
-    return plan | scene | {"faults": faults}
+    return plan | {"timers": None} | scene | {"faults": faults}
 
 
 def make(seed):
@@ -85,4 +87,21 @@ def make(seed):
             fault["node"] = chance.choice(["active", "leader", "coordinator"])
         faults.append(fault)
     plan["faults"] = faults
-    return plan
+    return with_short_timers(plan, nodes) if seed % 3 == 1 else plan
+
+
+def with_short_timers(plan, nodes):
+    """Makes the timers of days last seconds, so that absences outlast them, and adds mistakes of operators."""
+    chance = random.Random(f"timers {plan['seed']}")
+    timers = {
+        "retention": chance.choice([1, 3]), "tombstones": chance.choice([0.1, 1, 3]),
+        "producer ids": chance.choice([2, 5, 3600]), "transactional ids": chance.choice([2, 10])}
+    more = [
+        {"at": round(chance.uniform(2, plan["seconds"]), 3), "kind": kind,
+         "node": chance.choice(nodes[plan["controllers"]:]), "for": round(chance.uniform(6, 15), 3),
+         "other": None, "number": chance.randrange(1 << 30)}
+        for kind in ("kill", *MISTAKES) if chance.random() < 0.5]
+    # As with "voter changed": no controller loses data in a run in which voters change.
+    if any(it["kind"] in DESTRUCTIVE and it["node"] < FIRST_BROKER for it in plan["faults"]):
+        more = [it for it in more if it["kind"] != "unsafe removal"]
+    return plan | {"timers": timers, "faults": sorted(plan["faults"] + more, key=lambda it: it["at"])}

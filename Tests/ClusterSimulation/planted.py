@@ -58,6 +58,7 @@ FOUND_BY = {
     "joinTooEarly": ("follower-behind", 1),
     "dropAtOnce": ("shrink-unheard", 1),
     "serveDiverged": ("diverged-leader", 1),
+    "servePastPurge": ("purged-while-away", 1),
     "handOverBeforeRelease": ("late-member", 1),
     "revokingForgotten": ("late-member", 1),
     "readWithoutLease": ("member-alone", 2),

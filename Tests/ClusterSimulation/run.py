@@ -20,6 +20,9 @@ def play(cluster):
     try:
         cluster.set_up()
         cluster.start_clients()
+        checks.health.watch()
+        if cluster.timers:
+            cluster.shorten_internal_timers(lambda: checks.quorum.metadata.topics)
         faults.schedule()
         cluster.wait(cluster.plan["seconds"])
         faults.end()

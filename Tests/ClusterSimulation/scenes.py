@@ -16,6 +16,8 @@ def scene(*faults, **settings):
     return {"faults": faults, **settings}
 
 
+SHORT_TIMERS = {"retention": 1, "tombstones": 0.1, "producer ids": 3600, "transactional ids": 10}
+
 SCENES = {
     # The quorum
     "slow-voters": scene(
@@ -56,7 +58,10 @@ SCENES = {
         fault(0.1, "voter changed", "standby 1"), fault(0.8, "kill", "active", 4),
         fault(7, "kill", "standby 2", 4), fault(7.5, "topic made")),
 
+    "unsafe-removal": scene(fault(0, "unsafe removal", lasts=9)),
+
     # Partitions
+    "unreachable-broker": scene(fault(0, "unreachable", "leader", 15)),
     "slow-followers": scene(
         fault(0, "slow disk", "follower 1", 2), fault(0, "slow disk", "follower 2", 2),
         readers=1, producers=3),
@@ -74,6 +79,13 @@ SCENES = {
         fault(0, "cut", "leader", 1.1, "brokers"), fault(1, "kill", "leader", 4), producers=2),
     "answers-lost": scene(
         fault(0, "cut", "producer 1", 3, way="all to"), fault(1, "kill", "leader", 6)),
+
+    # Time
+    "purged-while-away": scene(fault(3, "kill", "follower 1", 10), timers=SHORT_TIMERS),
+    "crash-after-compaction": scene(
+        *(fault(7, "kill", node, 0.5) for node in ("leader", "follower 1", "follower 2")),
+        timers=SHORT_TIMERS, members=1, pause=20, cold=0),
+    "forgotten-producer": scene(fault(0, "clock", "standby 1", 15), timers=SHORT_TIMERS | {"producer ids": 2}),
 
     # Groups
     "late-member": scene(

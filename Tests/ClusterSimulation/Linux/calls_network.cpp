@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <sys/uio.h>
@@ -396,7 +397,9 @@ SIMULATED int ioctl(int descriptor, unsigned long request, ...) __THROW {
         static auto real = reinterpret_cast<Function>(dlsym(RTLD_NEXT, "ioctl"));
         return real(descriptor, request, argument);
     }
-    return failed(ENOTTY);
+    if (request != FIONBIO) return failed(ENOTTY);
+    it->flags = *static_cast<int*>(argument) ? it->flags | O_NONBLOCK : it->flags & ~O_NONBLOCK;
+    return 0;
 }
 
 // MARK: Waiting for several

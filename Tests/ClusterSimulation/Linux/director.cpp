@@ -223,6 +223,8 @@ DIRECTOR void setPath(int from, int to, bool isCut, double loss, int64_t delay) 
     kernel->paths[from][to] = {isCut, loss, delay};
 }
 
+DIRECTOR void dropInbound(int machine, bool drops) { kernel->machines[machine].dropsInbound = drops; }
+
 DIRECTOR void setClock(int machine, int64_t offset) { kernel->machines[machine].clockOffset = offset; }
 
 /// The power fails: all processes end, and of what was not synced about `kept` is on the disks.

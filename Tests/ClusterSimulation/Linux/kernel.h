@@ -207,6 +207,8 @@ struct Description {
 struct Machine {
     int number = 0;
     bool isOn = true;
+    /// A firewall drops attempts to connect to it; its own connections work.
+    bool dropsInbound = false;
     /// Counts its starts.
     int boot = 0;
     /// What its clocks differ by.

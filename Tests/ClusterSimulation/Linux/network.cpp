@@ -179,7 +179,7 @@ static void arrive(Description* socket) {
 static void connect(Description* socket) {
     if (socket->isClosed || !socket->isConnecting || isLost(socket)) return;
     auto from = socket->machine, to = socket->peerMachine;
-    if (!reaches(from, to) || !reaches(to, from)) {
+    if (!reaches(from, to) || !reaches(to, from) || (to->dropsInbound && from != to)) {
         if (socket->silentSince == 0) socket->silentSince = kernel->now;
         if (kernel->now - socket->silentSince > attemptPatience) return fail(socket, ETIMEDOUT);
         socket->pause = std::max(socket->pause * 2, second);

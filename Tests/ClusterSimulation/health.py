@@ -1,0 +1,51 @@
+"""Holds `millrace cluster health` against what the director knows."""
+
+import math
+
+# How long something must have been wrong before the command starts, and the time between two commands.
+GRACE, INTERVAL = 3, 4
+
+
+class Health:
+    def __init__(self, cluster, quorum):
+        self.cluster, self.quorum = cluster, quorum
+        # Since when each fault or stuck thing has been seen without interruption.
+        self.since = {}
+        # The command that runs, and when it started.
+        self.command, self.started = None, -math.inf
+
+    def troubles(self):
+        cluster, metadata = self.cluster, self.quorum.metadata
+        members = {*cluster.brokers, *self.quorum.committed.voters}
+        yield from (f"node {node} is down" for node in sorted(cluster.down & members))
+        yield from (f"broker {node} is unreachable" for node in cluster.unreachable)
+        for (topic, number), it in metadata.partitions.items():
+            # A replica that is being added is not in sync, and that is no fault.
+            if it.leader < 0 or len(it.isr) < min(3, len(it.replicas)):
+                yield f"partition {number} of {topic.hex()} has only {it.isr} in sync"
+
+    def watch(self):
+        """H1: the command never says that all is well while something was wrong from before its start to its end."""
+        now = self.cluster.now
+        self.since = {it: self.since.get(it, now) for it in self.troubles()}
+        if self.command and self.command.exit_code is not None:
+            old = [it for it, since in self.since.items() if since <= self.started - GRACE]
+            if old and "All is well" in "".join(self.command.said):
+                self.cluster.fail("H1", f"health says that all is well, but {old[0]}")
+            self.command = None
+        if not self.command and now > self.started + INTERVAL and min(self.since.values(), default=now) <= now - GRACE:
+            self.command, self.started = self.cluster.begin_command("cluster", "health"), now
+        self.cluster.later(0.1, self.watch)
+
+    def ask(self):
+        command = self.cluster.begin_command("cluster", "health")
+        self.cluster.finish([command], 60)
+        return " ".join(command.said) or command.messages()
+
+    def says_all_is_well(self):
+        return "All is well" in self.ask()
+
+    def false_alarm(self):
+        """H2: once everything has healed, the command says so."""
+        if "All is well" not in (text := self.ask()):
+            return f"health still says: {text}"
