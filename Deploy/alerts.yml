@@ -28,8 +28,26 @@ groups:
         annotations:
           summary: "The quorum's leader hears nothing of controller {{ $labels.voter }}."
           description: >-
-            Start it, or mend its network. If its machine is gone for good, put another one in its place with
-            `millrace quorum add-voter` and `remove-voter`.
+            `millrace cluster health` says more. Start it, or fix its network. If its disk or machine is gone for good,
+            format a new one with --no-initial-controllers, start it with the same node.id, and run
+            `millrace quorum add-voter ID@HOST:PORT`, which replaces the old voter.
+      - alert: MillraceVoterDirectoryChanged
+        expr: max by (voter) (millrace_quorum_voter_directory_mismatch) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Controller {{ $labels.voter }} runs with another directory than the voter of that id, and has no vote."
+          description: >-
+            If its disk was replaced, run `millrace quorum add-voter ID@HOST:PORT`; `millrace cluster health` prints the
+            exact command. Otherwise check that the right disk is mounted.
+      - alert: MillraceEvenNumberOfVoters
+        expr: max(millrace_quorum_voters) % 2 == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The quorum has an even number of voters, and tolerates no more failures than with one fewer."
+          description: >-
+            Add a voter with `millrace quorum add-voter`, or remove one with `millrace quorum remove-voter`.
       - alert: MillracePartitionsOffline
         expr: max(millrace_cluster_offline_partitions) > 0
         for: 30s

@@ -22,14 +22,17 @@ extension Admin {
     /// Changes some configs, all or none, and leaves the others as they are.
     ///
     /// They are in force at once, without a restart.
+    /// - Parameter force: raise `min.insync.replicas` even if partitions then reject `acks=all` writes.
     /// - Throws: `INVALID_CONFIG` for a name or a value that is not accepted.
     public func alterConfigs(
-        of resource: ConfigResource, _ changes: [ConfigAlteration], validateOnly: Bool = false
+        of resource: ConfigResource, _ changes: [ConfigAlteration], validateOnly: Bool = false,
+        force: Bool = false
     ) async throws(MillraceError) {
         var request = WireAlterConfigsRequest()
         (request.resourceType, request.resourceName) = resource.wire
         request.changes = changes.map(\.wire)
         request.validateOnly = validateOnly
+        request.force = force
         let _: WireAlterConfigsResponse = try await core.callAny(
             Self.service + "AlterConfigs", request)
     }

@@ -19,62 +19,74 @@ extension Admin {
 
     /// Makes a controller that observes the quorum a voter, once it has caught up with the leader.
     ///
+    /// A voter with the same node id and another directory is replaced, if it has stopped: this is how a
+    /// controller with a new disk gets its vote back. The call may be repeated.
     /// - Parameters:
     ///   - address: where the other controllers reach it.
     ///   - directoryID: the id of its metadata log directory, from `millrace storage info`; may be
-    ///     left out while the leader knows only one with this node id.
+    ///     left out while only one controller runs with this node id.
+    ///   - force: make the change even if the live, caught-up voters are no majority afterwards.
+    ///   - validateOnly: check the change, and do not make it.
     ///   - timeout: how long it may take to catch up.
     /// - Returns: the voters from then on.
-    /// - Throws: `DUPLICATE_VOTER` if one with this id votes already, from another address or directory;
-    ///   `VOTER_NOT_FOUND`, `REQUEST_TIMED_OUT` if it does not follow the leader, or not closely enough.
+    /// - Throws: `DUPLICATE_VOTER` if a running voter has this id and another address or directory;
+    ///   `VOTER_NOT_FOUND`, `REQUEST_TIMED_OUT` if it does not follow the leader, or not closely enough;
+    ///   `INVALID_REQUEST` if no live majority would be left.
     public func addVoter(
-        _ id: Int32, at address: BrokerAddress, directoryID: String? = nil,
-        timeout: Duration = .seconds(30)
+        _ id: Int32, at address: BrokerAddress, directoryID: String? = nil, force: Bool = false,
+        validateOnly: Bool = false, timeout: Duration = .seconds(30)
     ) async throws(MillraceError) -> [QuorumReplicaDescription] {
         var request = WireAddVoterRequest()
         request.id = id
         request.directoryID = directoryID ?? ""
         request.host = address.host
         request.port = Int32(clamping: address.port)
+        request.force = force
+        if validateOnly { return try await validate(.add(request), timeout: timeout) }
         let answer: WireAddVoterResponse = try await core.callAny(
-            Self.quorum + "AddVoter", request, timeout: timeout, attemptTimeout: .seconds(10)
+            Self.quorum + "AddVoter", request, timeout: timeout, attemptTimeout: .seconds(10))
+        return answer.voters.map(QuorumReplicaDescription.init)
+    }
+
+    /// Makes a voter an observer; works for one that is gone for good, too.
+    ///
+    /// - Parameters:
+    ///   - directoryID: if given, only a voter with this metadata log directory is removed.
+    ///   - force: make the change even if the live, caught-up voters are no majority afterwards.
+    ///   - validateOnly: check the change, and do not make it.
+    /// - Returns: the voters from then on.
+    /// - Throws: `VOTER_NOT_FOUND`; `INVALID_REQUEST` for the last voter, or if no live majority would be left.
+    public func removeVoter(
+        _ id: Int32, directoryID: String? = nil, force: Bool = false, validateOnly: Bool = false,
+        timeout: Duration = .seconds(30)
+    ) async throws(MillraceError) -> [QuorumReplicaDescription] {
+        var request = WireRemoveVoterRequest()
+        request.id = id
+        request.directoryID = directoryID ?? ""
+        request.force = force
+        if validateOnly { return try await validate(.remove(request), timeout: timeout) }
+        let answer: WireRemoveVoterResponse = try await core.callAny(
+            Self.quorum + "RemoveVoter", request, timeout: timeout, attemptTimeout: .seconds(10)
         ) { error in
-            // An earlier attempt, whose answer was lost, may have added the voter.
-            guard error.code == .duplicateVoter,
-                let voters = try? await self.wireVoters(),
-                voters.contains(where: {
-                    $0.id == id && $0.host == address.host && Int($0.port) == address.port
-                        && (directoryID == nil || $0.directoryID == directoryID)
-                })
+            // An earlier attempt, whose response was lost, may have removed the voter.
+            guard error.code == .voterNotFound, let voters = try? await self.wireVoters(),
+                !voters.contains(where: { $0.id == id })
             else { return nil }
-            var answer = WireAddVoterResponse()
+            var answer = WireRemoveVoterResponse()
             answer.voters = voters
             return answer
         }
         return answer.voters.map(QuorumReplicaDescription.init)
     }
 
-    /// Makes a voter an observer; works for one that is gone for good, too.
-    ///
-    /// - Parameter directoryID: if given, only a voter with this metadata log directory is removed.
-    /// - Returns: the voters from then on.
-    /// - Throws: `VOTER_NOT_FOUND`; `INVALID_REQUEST` for the last voter.
-    public func removeVoter(
-        _ id: Int32, directoryID: String? = nil, timeout: Duration = .seconds(30)
+    private func validate(
+        _ change: WireValidateVoterChangeRequest.OneOf_Change, timeout: Duration
     ) async throws(MillraceError) -> [QuorumReplicaDescription] {
-        var request = WireRemoveVoterRequest()
-        request.id = id
-        request.directoryID = directoryID ?? ""
-        let answer: WireRemoveVoterResponse = try await core.callAny(
-            Self.quorum + "RemoveVoter", request, timeout: timeout, attemptTimeout: .seconds(10)
-        ) { error in
-            guard error.code == .voterNotFound,
-                let voters = try? await self.wireVoters()
-            else { return nil }
-            var answer = WireRemoveVoterResponse()
-            answer.voters = voters
-            return answer
-        }
+        var request = WireValidateVoterChangeRequest()
+        request.change = change
+        let answer: WireValidateVoterChangeResponse = try await core.callAny(
+            Self.quorum + "ValidateVoterChange", request, timeout: timeout,
+            attemptTimeout: .seconds(10))
         return answer.voters.map(QuorumReplicaDescription.init)
     }
 

@@ -101,9 +101,16 @@ public struct ClusterSurvey: Sendable {
     /// The voters that are up: they answer, or other nodes have heard from them lately.
     public var livingVoters: [NodeReport.Voter] {
         voters.filter { voter in
-            report(of: voter) != nil
-                || contact(with: voter.id).map { $0.milliseconds < Self.recently } ?? false
+            if report(of: voter) != nil { return true }
+            // Contacts are known by node id, so they may be those of the controller with the new disk.
+            guard !hasOtherDirectory(voter) else { return false }
+            return contact(with: voter.id).map { $0.milliseconds < Self.recently } ?? false
         }
+    }
+
+    /// Whether the voter's node responds, but with another directory than the one that votes.
+    public func hasOtherDirectory(_ voter: NodeReport.Voter) -> Bool {
+        report(of: voter) == nil && reports.contains { $0.role == .controller && $0.id == voter.id }
     }
 
     /// The highest leader epoch that any node knows of.

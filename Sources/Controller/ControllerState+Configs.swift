@@ -57,6 +57,38 @@ extension ControllerState {
         return draft.result(())
     }
 
+    /// Refuses a decision of `alterConfigs` that takes a partition below `min.insync.replicas` (C16).
+    ///
+    /// Such a partition accepts `acks=all` writes now, and would reject them afterwards.
+    package func checkPartitionsStayWritable(after result: ControllerResult<Void>) throws(Failure) {
+        let name = Settings.all.minInSyncReplicas.name
+        let changesMinimum = result.records.contains { record in
+            if case .config(let change) = record { change.name == name } else { false }
+        }
+        guard changesMinimum else { return }
+        var blocked: [String] = []
+        for topic in image.topics.values {
+            for (index, state) in topic.partitions.enumerated() {
+                let replicas = state.settledReplicas.count
+                guard state.isr.count < replicas,
+                    state.isr.count
+                        >= image.minInSyncReplicas(topic: topic.name, replicas: replicas),
+                    state.isr.count
+                        < result.image.minInSyncReplicas(topic: topic.name, replicas: replicas)
+                else { continue }
+                blocked.append("\(topic.name)-\(index)")
+            }
+        }
+        guard !blocked.isEmpty else { return }
+        let shown = blocked.sorted().prefix(3).joined(separator: ", ")
+        throw Failure(
+            .invalidConfig,
+            "these partitions would have fewer in-sync replicas than \(name), and reject acks=all writes: "
+                + "\(shown)\(blocked.count > 3 ? " and \(blocked.count - 3) more" : ""). Bring back the "
+                + "replicas that `millrace topic list --under-replicated` shows; --force skips this check"
+        )
+    }
+
     /// The value to write down; `nil` to have none.
     private func newValue(
         of definition: ConfigDefinition, for resource: ConfigResource,

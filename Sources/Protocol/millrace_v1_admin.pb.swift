@@ -1296,6 +1296,9 @@ package nonisolated struct WireAlterConfigsRequest: Sendable {
   /// Check everything, change nothing.
   package var validateOnly: Bool = false
 
+  /// Raises min.insync.replicas even if partitions then have too few in-sync replicas for acks=all writes.
+  package var force: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -4009,7 +4012,7 @@ nonisolated extension WireKnownVoter: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension WireAlterConfigsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AlterConfigsRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}resource_type\0\u{3}resource_name\0\u{1}changes\0\u{3}validate_only\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}resource_type\0\u{3}resource_name\0\u{1}changes\0\u{3}validate_only\0\u{1}force\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4021,6 +4024,7 @@ nonisolated extension WireAlterConfigsRequest: SwiftProtobuf.Message, SwiftProto
       case 2: try { try decoder.decodeSingularStringField(value: &self.resourceName) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.changes) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.validateOnly) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.force) }()
       default: break
       }
     }
@@ -4039,6 +4043,9 @@ nonisolated extension WireAlterConfigsRequest: SwiftProtobuf.Message, SwiftProto
     if self.validateOnly != false {
       try visitor.visitSingularBoolField(value: self.validateOnly, fieldNumber: 4)
     }
+    if self.force != false {
+      try visitor.visitSingularBoolField(value: self.force, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4047,6 +4054,7 @@ nonisolated extension WireAlterConfigsRequest: SwiftProtobuf.Message, SwiftProto
     if lhs.resourceName != rhs.resourceName {return false}
     if lhs.changes != rhs.changes {return false}
     if lhs.validateOnly != rhs.validateOnly {return false}
+    if lhs.force != rhs.force {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -243,6 +243,9 @@ package nonisolated struct WireAddVoterRequest: Sendable {
 
   package var port: Int32 = 0
 
+  /// Skips the check that the live, caught-up voters are a majority afterwards.
+  package var force: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -279,6 +282,9 @@ package nonisolated struct WireRemoveVoterRequest: Sendable {
   /// May be left out; if it is given, only a voter with this directory is removed.
   package var directoryID: String = String()
 
+  /// Skips the check that the live, caught-up voters are a majority afterwards.
+  package var force: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -291,6 +297,53 @@ package nonisolated struct WireRemoveVoterResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  package var voters: [WireQuorumReplica] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireValidateVoterChangeRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var change: WireValidateVoterChangeRequest.OneOf_Change? = nil
+
+  package var add: WireAddVoterRequest {
+    get {
+      if case .add(let v)? = change {return v}
+      return WireAddVoterRequest()
+    }
+    set {change = .add(newValue)}
+  }
+
+  package var remove: WireRemoveVoterRequest {
+    get {
+      if case .remove(let v)? = change {return v}
+      return WireRemoveVoterRequest()
+    }
+    set {change = .remove(newValue)}
+  }
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package nonisolated enum OneOf_Change: Equatable, Sendable {
+    case add(WireAddVoterRequest)
+    case remove(WireRemoveVoterRequest)
+
+  }
+
+  package init() {}
+}
+
+package nonisolated struct WireValidateVoterChangeResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The voters that the change would result in.
   package var voters: [WireQuorumReplica] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -731,7 +784,7 @@ nonisolated extension WireQuorumReplica: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireAddVoterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AddVoterRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}directory_id\0\u{1}host\0\u{1}port\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}directory_id\0\u{1}host\0\u{1}port\0\u{1}force\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -743,6 +796,7 @@ nonisolated extension WireAddVoterRequest: SwiftProtobuf.Message, SwiftProtobuf.
       case 2: try { try decoder.decodeSingularStringField(value: &self.directoryID) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.host) }()
       case 4: try { try decoder.decodeSingularInt32Field(value: &self.port) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.force) }()
       default: break
       }
     }
@@ -765,6 +819,9 @@ nonisolated extension WireAddVoterRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if self.port != 0 {
       try visitor.visitSingularInt32Field(value: self.port, fieldNumber: 4)
     }
+    if self.force != false {
+      try visitor.visitSingularBoolField(value: self.force, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -773,6 +830,7 @@ nonisolated extension WireAddVoterRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.directoryID != rhs.directoryID {return false}
     if lhs.host != rhs.host {return false}
     if lhs.port != rhs.port {return false}
+    if lhs.force != rhs.force {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -810,7 +868,7 @@ nonisolated extension WireAddVoterResponse: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireRemoveVoterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".RemoveVoterRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}directory_id\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}directory_id\0\u{1}force\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -820,6 +878,7 @@ nonisolated extension WireRemoveVoterRequest: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularInt32Field(value: &self._id) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.directoryID) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.force) }()
       default: break
       }
     }
@@ -836,12 +895,16 @@ nonisolated extension WireRemoveVoterRequest: SwiftProtobuf.Message, SwiftProtob
     if !self.directoryID.isEmpty {
       try visitor.visitSingularStringField(value: self.directoryID, fieldNumber: 2)
     }
+    if self.force != false {
+      try visitor.visitSingularBoolField(value: self.force, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireRemoveVoterRequest, rhs: WireRemoveVoterRequest) -> Bool {
     if lhs._id != rhs._id {return false}
     if lhs.directoryID != rhs.directoryID {return false}
+    if lhs.force != rhs.force {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -871,6 +934,103 @@ nonisolated extension WireRemoveVoterResponse: SwiftProtobuf.Message, SwiftProto
   }
 
   package static func ==(lhs: WireRemoveVoterResponse, rhs: WireRemoveVoterResponse) -> Bool {
+    if lhs.voters != rhs.voters {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireValidateVoterChangeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".ValidateVoterChangeRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}add\0\u{1}remove\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try {
+        var v: WireAddVoterRequest?
+        var hadOneofValue = false
+        if let current = self.change {
+          hadOneofValue = true
+          if case .add(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.change = .add(v)
+        }
+      }()
+      case 2: try {
+        var v: WireRemoveVoterRequest?
+        var hadOneofValue = false
+        if let current = self.change {
+          hadOneofValue = true
+          if case .remove(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.change = .remove(v)
+        }
+      }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    switch self.change {
+    case .add?: try {
+      guard case .add(let v)? = self.change else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    }()
+    case .remove?: try {
+      guard case .remove(let v)? = self.change else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    }()
+    case nil: break
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireValidateVoterChangeRequest, rhs: WireValidateVoterChangeRequest) -> Bool {
+    if lhs.change != rhs.change {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireValidateVoterChangeResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".ValidateVoterChangeResponse"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}voters\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.voters) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.voters.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.voters, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireValidateVoterChangeResponse, rhs: WireValidateVoterChangeResponse) -> Bool {
     if lhs.voters != rhs.voters {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

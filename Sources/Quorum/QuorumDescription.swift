@@ -1,3 +1,4 @@
+internal import Configuration
 package import Essentials
 package import Raft
 
@@ -20,6 +21,8 @@ package struct QuorumDescription: Sendable, Hashable {
         package var voters: [Replica]
         /// Sorted by id.
         package var observers: [Replica]
+        /// The controllers that run with a voter's node id and another directory, and so have no vote.
+        package var directoryMismatches: [ReplicaKey] = []
     }
 
     package struct Snapshot: Sendable, Hashable {
@@ -40,6 +43,30 @@ package struct QuorumDescription: Sendable, Hashable {
         package var lastFetchTimestamp: Int64?
         /// When it last held everything that the leader then had, in milliseconds since 1970.
         package var lastCaughtUpTimestamp: Int64?
+    }
+}
+
+extension QuorumDescription.Leading {
+    /// What is wrong with the voter set, each finding with the command that fixes it.
+    var problems: [String] {
+        var problems: [String] = []
+        for key in directoryMismatches {
+            guard let voter = voters.first(where: { $0.id == key.id }), let host = voter.host,
+                let port = voter.port, let directory = key.directory
+            else { continue }
+            problems.append(
+                "controller \(key.id) runs with directory \(directory), but the voter is directory "
+                    + "\(voter.directory?.description ?? "unknown"), so it has no vote; if its disk was "
+                    + "replaced, run `millrace quorum add-voter "
+                    + "\(key.id)@\(Endpoint(host: host, port: port))/\(directory)`")
+        }
+        if voters.count.isMultiple(of: 2) {
+            problems.append(
+                "the quorum has an even number of voters (\(voters.map(\.id).listed)), and tolerates no "
+                    + "more failures than with one fewer; add one with `millrace quorum add-voter`, or "
+                    + "remove one with `millrace quorum remove-voter`")
+        }
+        return problems
     }
 }
 

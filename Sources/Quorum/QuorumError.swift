@@ -36,13 +36,11 @@ package enum QuorumError: Error, Hashable, Sendable {
 }
 
 extension QuorumError: CustomStringConvertible {
-    /// The way back for a controller that lost records which it may have acknowledged.
-    ///
-    /// With an empty log under its old identity it could elect a leader that lacks them.
+    /// The ways back for a controller that lost records which it may have acknowledged.
     private static let replacement =
-        "remove this controller with `millrace quorum remove-voter`, empty its directory and format "
-        + "that anew with `millrace storage format --no-initial-controllers`, which gives it a new "
-        + "directory id, start it, and then add it with `millrace quorum add-voter`"
+        "a controller refetches its metadata from the leader of the others, if "
+        + "controller.quorum.bootstrap.servers lists them; if there are no others, restore a backup "
+        + "(see Deploy/lost-quorum.md)"
 
     package var description: String {
         switch self {
@@ -59,14 +57,13 @@ extension QuorumError: CustomStringConvertible {
         case .damagedLog(let path, let offset):
             "the metadata log in \(path) is damaged at offset \(offset); " + Self.replacement
         case .damagedSnapshot(let path, let reason):
-            "\(path) is damaged (\(reason)); restore it from a copy; if there is none, "
-                + Self.replacement
+            "\(path) is damaged (\(reason)); " + Self.replacement
         case .missingSnapshot(let folder, let start) where start == 0:
             "the metadata log in \(folder) is gone, though this controller took part in elections; "
-                + "restore the folder; if that can't be done, " + Self.replacement
+                + Self.replacement
         case .missingSnapshot(let folder, let start):
             "the metadata log in \(folder) begins at offset \(start), and no snapshot there holds what "
-                + "came before; restore it; if that can't be done, " + Self.replacement
+                + "came before; " + Self.replacement
         case .unreadable(let path, let reason):
             "\(path) can't be read as metadata: \(reason)"
         case .invalidOptions(let reason): reason

@@ -40,7 +40,7 @@ extension RaftNode {
         }?.key
     }
 
-    private func isRecent(_ progress: ReplicaProgress, _ now: MonotonicTime) -> Bool {
+    func isRecent(_ progress: ReplicaProgress, _ now: MonotonicTime) -> Bool {
         progress.lastFetch.map { now <= $0 + config.fetchTimeout } ?? false
     }
 

@@ -74,6 +74,7 @@ extension RaftNode {
         var follower = follower
         follower.hasFetched = true
         contactPatience = config.firstContactPatience
+        searches = 0
         follower.health = .alive
         follower.deadline = now + randomFetchTimeout()
         follower.fetch = .due(now)

@@ -138,10 +138,15 @@ extension RaftNode {
     }
 
     /// Whom an observer asks who leads: at first the voters that may have elected another one.
+    ///
+    /// The voters may have moved, so the bootstrap servers are asked too once the search has taken as many
+    /// attempts as there are voters. How those attempts ended does not matter: an old address may refuse
+    /// connections, time out, or belong to a node that knows no leader.
     private func serversToAsk() -> [NodeID] {
         let electors = otherVoters().filter { $0 != election.leader }
         let isPatient = contactPatience >= config.requestTimeout
-        return electors.isEmpty || isPatient ? otherVoters() + bootstrap : electors
+        if electors.isEmpty || isPatient { return otherVoters() + bootstrap }
+        return searches >= otherVoters().count ? electors + bootstrap : electors
     }
 
     /// Asks a replica who leads, by a fetch that only the leader would answer with records.
@@ -153,6 +158,7 @@ extension RaftNode {
             return
         }
         let peer = servers[randomIndex(below: servers.count)]
+        searches += 1
         // If that replica leads, it counts the fetch, which therefore must claim no more than what is
         // durable.
         var request = fetchRequest(canWait: false)

@@ -18,9 +18,10 @@ extension RaftNode {
         return (finishStep(now), offset)
     }
 
-    private func voterSet(
-        after change: VoterChange, _ now: MonotonicTime
-    ) throws(VoterChangeError) -> VoterSet {
+    /// The leader's state and the voter set in force, if that set may be changed now (R15).
+    func changeableVoters(
+        _ now: MonotonicTime
+    ) throws(VoterChangeError) -> (leading: Leader, voters: VoterSet) {
         guard halted == nil, case .leader(let leading) = role, let voterSet else {
             throw .notLeader(leader, epoch: election.epoch)
         }
@@ -39,6 +40,13 @@ extension RaftNode {
         {
             throw .pending(offset: last.offset)
         }
+        return (leading, voterSet)
+    }
+
+    func voterSet(
+        after change: VoterChange, _ now: MonotonicTime
+    ) throws(VoterChangeError) -> VoterSet {
+        let (leading, voterSet) = try changeableVoters(now)
         let changed: VoterSet?
         switch change {
         case .add(let voter):
@@ -60,7 +68,7 @@ extension RaftNode {
 
     /// Within the fetch timeout the replica must have held all that we did: commits would wait for a
     /// voter that still has much to fetch.
-    private func checkIsCaughtUp(
+    func checkIsCaughtUp(
         _ key: ReplicaKey, _ leading: Leader, _ now: MonotonicTime
     ) throws(VoterChangeError) {
         guard key.directory != nil, key.id >= 0, let progress = leading.observers[key],

@@ -21,7 +21,7 @@ extension RaftNode {
         }
         notePast(
             request.hasPast, of: request.candidate.id,
-            logEnd: EpochEnd(epoch: request.lastEpoch, endOffset: request.endOffset))
+            logEnd: EpochEnd(epoch: request.lastEpoch, endOffset: request.endOffset), now)
         // A candidate has made its epoch durable before it asks for votes, and a pre-vote names the epoch
         // that the replica is in: so there is such an epoch.
         observe(epoch: request.epoch, leader: nil, now)
@@ -119,7 +119,7 @@ extension RaftNode {
     ) {
         guard let voter = campaign.errands.first(where: { $0.value.outstanding == id })?.key
         else { return }
-        notePast(response.hasPast, of: voter, logEnd: response.logEnd)
+        notePast(response.hasPast, of: voter, logEnd: response.logEnd, now)
         campaign.ballots[voter] = response.isGranted ? .granted : .refused
         // A refused vote stays refused. A pre-vote may be granted later, when the voter has noticed
         // itself that the leader is gone.

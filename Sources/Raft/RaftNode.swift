@@ -61,6 +61,8 @@ package struct RaftNode: Sendable {
     /// the leader is gone. So the observer soon asks another one, but waits longer each time, since the
     /// network may be slow.
     var contactPatience: Duration
+    /// How often this replica has asked who leads since a leader last responded to its fetch.
+    var searches = 0
 
     /// A replica that starts with what its disk holds.
     ///

@@ -29,4 +29,10 @@ package enum VoterChangeError: Error, Hashable, Sendable {
     case behind(records: Int64)
     /// No voter would be left.
     case lastVoter
+    /// The live, caught-up voters would not be a majority of these voters.
+    case noLiveMajority(of: VoterSet, live: [NodeID])
+    /// The voter that another directory is to replace still fetches, or leads.
+    case replacedVoterIsLive(Voter)
+    /// No directory was named, and several fetch under this node id.
+    case ambiguousDirectory([DirectoryID])
 }

@@ -35,6 +35,7 @@ package enum VoterPast: String, Hashable, Sendable {
 struct PastOfOther: Hashable, Sendable {
     var isKnown: Bool
     var logEnd: EpochEnd
+    var reportedAt: MonotonicTime
 }
 
 extension RaftNode {
@@ -71,20 +72,24 @@ extension RaftNode {
             logEndingAt: log.endOffset, epoch: log.lastEpoch, hasPast: election.past == .known)
     }
 
-    /// The other voters that said that they have no past.
-    package var votersWithoutPast: [NodeID] { otherVoters().filter { pasts[$0]?.isKnown == false } }
-
-    /// Whether any other said that it has a past: then this cluster is not new.
-    package var hasHeardOfPast: Bool { pasts.values.contains { $0.isKnown } }
+    /// Whether each of the other voters has a past, for those that have said so since `start`.
+    ///
+    /// Older reports are no evidence: every voter of a new cluster reports none in the first election.
+    package func pastsOfVoters(since start: MonotonicTime) -> [NodeID: Bool] {
+        pasts.filter { $0.value.reportedAt >= start && voterSet?[$0.key] != nil }
+            .mapValues(\.isKnown)
+    }
 
     /// Whether this replica may lack something that it once acknowledged.
     package var isIncomplete: Bool { lostEnd != nil || election.past != .known }
 
-    mutating func notePast(_ isKnown: Bool?, of replica: NodeID, logEnd: EpochEnd) {
+    mutating func notePast(
+        _ isKnown: Bool?, of replica: NodeID, logEnd: EpochEnd, _ now: MonotonicTime
+    ) {
         guard let isKnown, pasts[replica] != nil || pasts.count < config.maxObservers else {
             return
         }
-        pasts[replica] = PastOfOther(isKnown: isKnown, logEnd: logEnd)
+        pasts[replica] = PastOfOther(isKnown: isKnown, logEnd: logEnd, reportedAt: now)
     }
 
     /// Once everything below `committed`, which a leader knew to be committed when it answered a fetch,

@@ -232,8 +232,10 @@ import Testing
         }
     }
 
-    @Test("A move to a directory that fails is given up, and the replica stays where it is")
-    func failedMove() async throws {
+    @Test(
+        "A move to a directory that fails or lacks the space is given up, and the replica stays where it is",
+        arguments: [false, true])
+    func failedMove(lacksSpace: Bool) async throws {
         let disk = FaultyDisk()
         try await withCluster(disk) { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
@@ -243,7 +245,11 @@ import Testing
             let replica = try #require(manager.replica(id(topic, 0)))
             let target = try #require(
                 manager.disks.disks.first { $0.directory.path != source })
-            disk.breakDown(target.directory.path)
+            if lacksSpace {
+                disk.setSpace(FileSystemSpace(free: 10, total: 1 << 30), at: target.directory.path)
+            } else {
+                disk.breakDown(target.directory.path)
+            }
             manager.move(replica, to: target, rate: 0)
             try await cluster.eventually("the move has failed") {
                 manager.moves.all.first?.failure != nil

@@ -132,10 +132,8 @@ class Checks:
     def voter_trouble(self):
         """R24: an operator can make every controller a voter again, with the disk that it has now."""
         for node, directory in self.cluster.directories.items():
-            known = self.quorum.committed.voters.get(node)
-            if known != directory:
-                change = ("remove-voter", node) if known else ("add-voter", self.cluster.voter(node))
-                self.cluster.command("quorum", *change)
+            if self.quorum.committed.voters.get(node) != directory:
+                self.cluster.command("quorum", "add-voter", self.cluster.voter(node))
                 return f"controller {node} can't be made a voter"
 
     def quorum_trouble(self):

@@ -208,22 +208,16 @@ class Faults:
         _, path = segments(self.machines, node, FOLDER, True)[-1]
         self.flip(node, path, len(self.machines.read(node, path, True).rstrip(b"\0")) - 1)
 
+    def _rotten_start(self, fault, node, time):
+        """One bit flips in the first batch of a controller's log, which it then has to refetch (R27)."""
+        _, path = segments(self.machines, node, FOLDER, True)[0]
+        self.flip(node, path, 70)
+
     def flip(self, node, path, position):
         self.cluster.report(f"{path} on {node} rots at {position}")
         self.machines.rot(node, path, position, self.chance.randrange(8))
         # Nobody knows when the node notices, and cuts its log.
         self.cluster.destroyed[node] = math.inf
-        if node in self.cluster.controllers:
-            self.replace_when_asked(node)
-
-    def replace_when_asked(self, node):
-        """A controller whose log or only snapshot has rotted does not start, and asks the operator for a new disk."""
-        process = self.cluster.nodes[node]
-        if (node not in self.cluster.down and process.exit_code == 1
-                and "can't start: " in process.messages() and " is damaged" in process.messages()):
-            self._new_disk(None, node, 0)
-        else:
-            self.cluster.later(0.5, lambda: self.replace_when_asked(node))
 
     def _empty_disk(self, fault, node, time):
         """Some or all disks come back empty, and are formatted with the same command as at first."""
@@ -325,12 +319,13 @@ class Faults:
             *self.chance.choice([[], ["--bytes-per-second", 500_000]]))
 
     def _voter_changed(self, fault, node, time):
-        """A voter becomes an observer, or an observer a voter."""
+        """A voter becomes an observer, or an observer a voter; with `force`, also without a live majority."""
+        force = ["--force"] if fault.get("force") else []
         if node in self.quorum.committed.voters:
-            command = self.begin_command("quorum", "remove-voter", node)
+            command = self.begin_command("quorum", "remove-voter", node, *force)
             self.cluster.removals[command] = node, self.quorum.committed.end
         else:
-            self.begin_command("quorum", "add-voter", self.cluster.voter(node))
+            self.begin_command("quorum", "add-voter", self.cluster.voter(node), *force)
 
     def _unsafe_removal(self, fault, node, time):
         """R25: one of three voters dies, and five seconds later the operator removes another one."""

@@ -45,17 +45,22 @@ SCENES = {
         fault(0.6, "kill", "active", 6), fault(0.6, "kill", "standby 2", 1),
         fault(0.7, "rotten end", "standby 2")),
     "replaced-voter": scene(fault(0, "new disk", "standby 1"), fault(6, "kill", "active", 4)),
+    "corrupt-voter": scene(
+        # The kill comes after the first checkpoint, so that the corrupt batch is not taken for a torn write.
+        fault(0, "topic made"), fault(6, "kill", "standby 1", 1), fault(6.1, "rotten start", "standby 1"),
+        fault(11, "kill", "active", 4), fault(11.5, "topic made")),
     "two-removals": scene(
-        fault(0, "late", "active", 2, "controllers"), fault(0.1, "voter changed", "standby 1"),
-        fault(0.2, "voter changed", "standby 2")),
+        fault(0, "late", "active", 2, "controllers"),
+        fault(0.1, "voter changed", "standby 1", force=True),
+        fault(0.2, "voter changed", "standby 2", force=True)),
     "removal-without-majority": scene(
-        fault(0, "slow disk", "standby 2", 6, sync=8), fault(0.1, "voter changed", "standby 1"),
-        fault(0.3, "topic made")),
+        fault(0, "slow disk", "standby 2", 6, sync=8),
+        fault(0.1, "voter changed", "standby 1", force=True), fault(0.3, "topic made")),
     "active-removed": scene(
-        fault(0, "slow disk", "standby 2", 6, sync=8), fault(0.1, "voter changed", "active")),
+        fault(0, "slow disk", "standby 2", 6, sync=8), fault(0.1, "voter changed", "active", force=True)),
     "removal-undone": scene(
         fault(0, "kill", "standby 1", 1), fault(0, "kill", "standby 2", 1),
-        fault(0.1, "voter changed", "standby 1"), fault(0.8, "kill", "active", 4),
+        fault(0.1, "voter changed", "standby 1", force=True), fault(0.8, "kill", "active", 4),
         fault(7, "kill", "standby 2", 4), fault(7.5, "topic made")),
 
     "unsafe-removal": scene(fault(0, "unsafe removal", lasts=9)),

@@ -100,9 +100,17 @@ extension ClusterTests {
                     return quorum.voters.map(\.id).contains(1003)
                         && quorum.observers.map(\.id).contains(1003)
                 }
-                try await cluster.millrace("quorum", "remove-voter", "1003")
-                try await cluster.millrace(
-                    "quorum", "add-voter", "1003@127.0.0.1:\(lost.port)/\(directoryID)")
+                // Until then the other two are needed, and the active controller names the fix.
+                let refusal = try await cluster.failure(
+                    "quorum", "remove-voter", "1002", "--dry-run")
+                #expect(refusal.contains("without a leader"), "\(refusal)")
+                let trial = try await cluster.millrace(
+                    "quorum", "remove-voter", "1002", "--dry-run", "--force")
+                #expect(trial.contains("would no longer be a voter"))
+                let voter = "1003@127.0.0.1:\(lost.port)"
+                let health = try await cluster.millrace("cluster")
+                #expect(health.contains("add-voter \(voter)/\(directoryID)"), "\(health)")
+                try await cluster.millrace("quorum", "add-voter", voter)
                 #expect(try await voters(cluster) == [1001, 1002, 1003])
 
                 // It counts: without it there were no majority now.

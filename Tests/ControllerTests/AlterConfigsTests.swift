@@ -228,6 +228,25 @@ import Testing
         #expect(try cluster.partition("own").eligibleLeaderReplicas == [3])
     }
 
+    @Test("C16", arguments: [ConfigResource.topic("t"), .clusterDefault])
+    mutating func minimumAboveTheLiveIsrIsRefused(resource: ConfigResource) throws {
+        func isRefused(_ minimum: String, _ state: ControllerState) throws -> Bool {
+            let result = try state.alterConfigs(
+                of: resource,
+                [ConfigAlteration(name: "min.insync.replicas", operation: .set(minimum))])
+            return (try? state.checkPartitionsStayWritable(after: result)) == nil
+        }
+        try alter(.topic("t"), "min.insync.replicas", .delete)
+        try alter(.clusterDefault, "default.replication.factor", .set("3"))
+        #expect(try !isRefused("3", cluster.state))
+        cluster.kill(3)
+        #expect(try isRefused("3", cluster.state))
+        #expect(try !isRefused("2", cluster.state))
+        // A partition that rejects writes already loses nothing.
+        cluster.kill(2)
+        #expect(try !isRefused("3", cluster.state))
+    }
+
     @Test mutating func higherMinimumMakesNobodyEligible() throws {
         try alter(.topic("t"), "min.insync.replicas", .set("1"))
         cluster.kill(2)

@@ -29,19 +29,15 @@ internal import Testing
         }
     }
 
-    @Test func addingAVoterIsRepeatedUntilItIsKnownToBeOne() async throws {
+    @Test func addingAVoterIsRepeatedAfterALostResponse() async throws {
         try await FakeNode.with { node, admin in
             let attempts = Atomic<Int>(0)
-            node.answer("Quorum/AddVoter") { (_: WireAddVoterRequest) in
-                let attempt = attempts.add(1, ordering: .relaxed).newValue
-                let error =
-                    attempt == 1
-                    ? Failure(status: .unavailable, "the answer is lost")
-                    : Failure(.duplicateVoter, "4 is a voter")
-                return Result<WireAddVoterResponse, Failure>.failure(error)
-            }
-            node.answer("Quorum/DescribeQuorum") { (_: WireDescribeQuorumRequest) in
-                var answer = WireDescribeQuorumResponse()
+            node.answer("Quorum/AddVoter") {
+                (_: WireAddVoterRequest) -> Result<WireAddVoterResponse, Failure> in
+                guard attempts.add(1, ordering: .relaxed).newValue > 1 else {
+                    return .failure(Failure(status: .unavailable, "the response is lost"))
+                }
+                var answer = WireAddVoterResponse()
                 answer.voters = [.voter(4)]
                 return .success(answer)
             }

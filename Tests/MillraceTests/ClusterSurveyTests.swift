@@ -47,8 +47,9 @@ import Testing
     }
 
     @Test func aControllerWithAnotherDiskIsNotTheVoterThatItWas() {
-        let voters = [voter(1)]
-        let survey = survey(report(1, directory: "new", voters: voters))
+        let voters = [voter(1, heardMs: 100)]
+        let survey = survey(
+            report(1, directory: "new", voters: voters), report(9, .broker, voters: voters))
         #expect(survey.livingVoters.isEmpty && !survey.canElect)
     }
 

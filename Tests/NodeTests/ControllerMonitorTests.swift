@@ -6,13 +6,14 @@ import Testing
 
 @Suite("Whether a controller may be stopped")
 struct ControllerMonitorTests {
-    /// - Parameter silences: how long ago each voter fetched, in milliseconds; the leader is the first.
+    /// - Parameter silences: how long ago each voter was caught up, in milliseconds; the leader is the first.
     private func verdict(_ silences: [Int64], stopping controller: NodeID) -> HealthVerdict {
         var quorum = WireDescribeQuorumResponse()
         quorum.voters = silences.enumerated().map { index, silence in
             var voter = WireQuorumReplica()
             voter.id = Int32(101 + index)
-            voter.lastFetchTimestamp = 1_000_000 - silence
+            voter.lastFetchTimestamp = 1_000_000
+            voter.lastCaughtUpTimestamp = 1_000_000 - silence
             return voter
         }
         return ControllerMonitor.safetyOfStop(

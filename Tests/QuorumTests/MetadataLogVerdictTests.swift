@@ -32,10 +32,10 @@ struct MetadataLogVerdictTests {
         }
     }
 
-    @Test func aControllerGivesUpOnADamagedLog() {
+    @Test func aControllerRefetchesACorruptLog() {
         for error in [LogError.damaged(at: 3), .missingRecords(from: 3, to: 5)] {
             #expect(
-                MetadataLogVerdict(error, facts()) == .giveUp(.damagedLog(path: "f", at: 7)))
+                MetadataLogVerdict(error, facts()) == .refetch(.damagedLog(path: "f", at: 7)))
         }
     }
 
@@ -66,7 +66,7 @@ struct MetadataLogVerdictTests {
         let full = QuorumError.storage(.io(FileError("write", "f", code: Self.noSpace)))
         #expect(MetadataLogVerdict(opening: full, facts()) == .comeBack)
         let missing = QuorumError.missingSnapshot(folder: "f", logStart: 5)
-        #expect(MetadataLogVerdict(opening: missing, facts()) == .giveUp(missing))
+        #expect(MetadataLogVerdict(opening: missing, facts()) == .refetch(missing))
     }
 
     // MARK: On the word of a leader

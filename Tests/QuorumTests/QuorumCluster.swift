@@ -162,10 +162,13 @@ final class Member: Sendable {
     }
 
     func removeVoter(
-        _ id: NodeID, directory: DirectoryID? = nil, within time: TimeAmount = .seconds(30)
+        _ id: NodeID, directory: DirectoryID? = nil,
+        options: VoterChangeOptions = VoterChangeOptions(), within time: TimeAmount = .seconds(30)
     ) async throws -> [NodeID] {
         try await answer { node, done in
-            node.removeVoter(id: id, directory: directory, deadline: .now() + time) {
+            node.removeVoter(
+                id: id, directory: directory, options: options, deadline: .now() + time
+            ) {
                 done($0.map { $0.map(\.id) })
             }
         }

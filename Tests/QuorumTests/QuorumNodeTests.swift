@@ -307,7 +307,7 @@ import Testing
         }
     }
 
-    @Test func committedBatchThatCannotBeReadTakesTheNodeOutForGood() async throws {
+    @Test func committedBatchThatCannotBeReadIsNeverApplied() async throws {
         try await withCluster { cluster in
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
@@ -321,16 +321,13 @@ import Testing
             // The node knows what is committed, and reads it, only once another voter is there.
             disk.damagesReads = true
             for id in [2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
-            let error = try await eventually("the failure") {
-                members[0].failure.error.withLock { $0 }
-            }
-            guard case .damagedLog? = error as? QuorumError else {
-                Issue.record("\(error)")
-                return
+            let first = members[0]
+            try await eventually("the corruption is found") {
+                try await first.node.onLoop { $0.problems.first { $0.contains("is damaged") } }
             }
             #expect(members[0].witness.account.records == [])
             disk.damagesReads = false
-            try await has(["kept"], Array(members.dropFirst()))
+            try await has(["kept"], members)
             for member in members { await member.stop() }
         }
     }

@@ -19,12 +19,12 @@ extension QuorumSnapshotTests {
             where name != "quorum-state" {
                 try FileManager.default.removeItem(atPath: "\(path)/\(name)")
             }
-            await #expect(
-                throws: QuorumError.missingSnapshot(
-                    folder: cluster.logPath(1), logStart: 0)
-            ) { _ = try await cluster.start(1) }
-            // The refused start leaves nothing that the next one takes for a new directory.
-            await #expect(throws: QuorumError.self) { _ = try await cluster.start(1) }
+            // The first refusal leaves nothing that the next start takes for a new directory.
+            for _ in 0..<2 {
+                #expect(
+                    try await refusal(cluster)
+                        == .missingSnapshot(folder: cluster.logPath(1), logStart: 0))
+            }
         }
     }
 
@@ -38,22 +38,24 @@ extension QuorumSnapshotTests {
         return records
     }
 
+    /// Starts the only controller, which has no leader to refetch from; returns the error that ends it.
+    private func refusal(_ cluster: QuorumCluster) async throws -> QuorumError? {
+        let member = try await cluster.start(1) { options in
+            options.bootstrapServers = [cluster.endpoint(1)]
+            options.fetchTimeout = .milliseconds(100)
+        }
+        let error = try await eventually("the refusal") { member.failure.error.withLock { $0 } }
+        #expect(member.witness.account.records == [])
+        await member.stop()
+        return error as? QuorumError
+    }
+
     private func isRefused(
         _ cluster: QuorumCluster, _ isExpected: (QuorumError) -> Bool
     ) async throws {
         let before = try files(cluster, 1)
-        do {
-            let member = try await cluster.start(1, change: Self.often)
-            // Damage behind a snapshot's first batches shows only when the snapshot is loaded.
-            let error = try await eventually("the refusal") {
-                member.failure.error.withLock { $0 }
-            }
-            #expect((error as? QuorumError).map(isExpected) == true, "\(error)")
-            #expect(member.witness.account.records == [])
-            await member.stop()
-        } catch let error as QuorumError {
-            #expect(isExpected(error), "\(error)")
-        }
+        let error = try await refusal(cluster)
+        #expect(error.map(isExpected) == true, "\(String(describing: error))")
         #expect(
             try files(cluster, 1).filter { $0.hasSuffix("checkpoint") }
                 == before.filter { $0.hasSuffix("checkpoint") })

@@ -178,15 +178,53 @@ import Testing
             let back = try await cluster.start(third.id)
             members = [leader, fresh, back]
             leader = try await cluster.leader(of: [leader, back])
-            // The id is taken as long as the old disk is a voter, so that has to be removed first.
-            #expect(
-                await code {
-                    _ = try await leader.add(
-                        wiped.id, directory: cluster.directory(of: wiped.id),
-                        at: cluster.endpoint(wiped.id), within: .milliseconds(500))
-                } == .duplicateVoter)
-            #expect(try await leader.removeVoter(wiped.id, directory: old).count == 2)
+            // The new disk takes the place of the old one, which is named as a problem until then.
+            let new = cluster.directory(of: wiped.id)
+            let problem = try await eventually("the finding") {
+                try await leader.node.onLoop { $0.problems.first }
+            }
+            #expect(problem.contains("add-voter \(wiped.id)@\(cluster.endpoint(wiped.id))/\(new)"))
             #expect(try await leader.add(wiped.id, at: cluster.endpoint(wiped.id)) == [1, 2, 3])
+            let directories = try await leader.node.onLoop { $0.voters.map(\.directory) }
+            #expect(directories.contains(new) && !directories.contains(old))
+            #expect(try await leader.node.onLoop { $0.problems } == [])
+            for member in members { await member.stop() }
+        }
+    }
+
+    @Test("R25") func aRemovalThatLeavesNoLiveMajorityIsRefused() async throws {
+        try await withCluster { cluster in
+            var members: [Member] = []
+            for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
+            let leader = try await cluster.leader(of: members)
+            let followers = members.filter { $0.id != leader.id }
+            let (dead, live) = (followers[0], followers[1])
+            await dead.stop()
+            #expect(await code { _ = try await leader.removeVoter(live.id) } == .invalidRequest)
+            let trial = VoterChangeOptions(isForced: true, isDryRun: true)
+            #expect(
+                try await leader.removeVoter(live.id, options: trial)
+                    == [leader.id, dead.id].sorted())
+            #expect(try await leader.removeVoter(dead.id) == [leader.id, live.id].sorted())
+            let problems = try await leader.node.onLoop { $0.problems }
+            #expect(problems.count == 1 && problems[0].contains("even number of voters"))
+            for member in [leader, live] { await member.stop() }
+        }
+    }
+
+    @Test func aBrokerFindsTheOnlyControllerAtItsNewAddress() async throws {
+        try await withCluster(1) { cluster in
+            var members = [try await cluster.start(1), try await cluster.start(101)]
+            _ = try await cluster.leader(of: members).propose(["before"])
+            try await has(["before"], members)
+            for member in members { await member.stop() }
+            let moved = cluster.endpoint(6)
+            members = [
+                try await cluster.start(1, listener: moved) { $0.bootstrapServers = [moved] },
+                try await cluster.start(101) { $0.bootstrapServers = [moved] },
+            ]
+            _ = try await cluster.leader(of: members).propose(["after"])
+            try await has(["before", "after"], members)
             for member in members { await member.stop() }
         }
     }

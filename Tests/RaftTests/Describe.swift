@@ -142,6 +142,9 @@ enum Describe {
         case .notDurable: "not-durable"
         case .behind(let records): "\(records) records behind"
         case .lastVoter: "the last voter"
+        case .noLiveMajority(_, let live): "only \(live) are live"
+        case .replacedVoterIsLive(let voter): "\(replica(voter.key)) is live"
+        case .ambiguousDirectory(let directories): "\(directories.count) directories observe"
         }
     }
 

@@ -69,6 +69,7 @@ struct ConfigAlterCommand: AsyncParsableCommand {
     var subtract: [String] = []
 
     @OptionGroup var trial: DryRunOptions
+    @OptionGroup var safety: ConfigForceOptions
 
     @OptionGroup var whose: ConfigResourceOptions
     @OptionGroup var client: ClientOptions
@@ -99,7 +100,8 @@ struct ConfigAlterCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await alterConfigs(
-            of: whose.resource, try changes, dryRun: trial.dryRun, client: client,
+            of: whose.resource, try changes, dryRun: trial.dryRun, force: safety.force,
+            client: client,
             output: output.output)
     }
 }

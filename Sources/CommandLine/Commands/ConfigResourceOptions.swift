@@ -115,14 +115,21 @@ extension ConfigAlteration {
     }
 }
 
+/// Whether configs are changed although partitions would reject writes afterwards.
+struct ConfigForceOptions: ParsableArguments {
+    @Flag(
+        help: "Raise min.insync.replicas even above the number of replicas that are in sync now.")
+    var force = false
+}
+
 /// Makes the changes, or only checks them, and says so.
 func alterConfigs(
-    of resource: ConfigResource, _ changes: [ConfigAlteration], dryRun: Bool,
+    of resource: ConfigResource, _ changes: [ConfigAlteration], dryRun: Bool, force: Bool,
     client: ClientOptions, output: OutputFormat
 ) async throws {
     try await client.withClient { client in
         try await Admin(client: client).alterConfigs(
-            of: resource, changes, validateOnly: dryRun)
+            of: resource, changes, validateOnly: dryRun, force: force)
     }
     let what = changes.map(\.text).joined(separator: ", ")
     printResult(

@@ -40,15 +40,24 @@ struct LostQuorum {
             "Brokers go on serving the partitions they lead. Until a controller leads, nothing fails over,"
                 + " no broker can join, and topics and configs can't be changed."
         ]
-        if survey.canElect {
-            lines.append(
-                "The controllers' logs say why they elect nobody. If too many of them have lost metadata,"
-                    + " see `millrace storage accept-quorum --help`.")
-        } else if !missing.isEmpty {
+        let stopped = missing.filter { !survey.hasOtherDirectory($0) }
+        if !stopped.isEmpty {
             lines.append(
                 "Start the missing controllers on their old disks: millrace controller --config FILE."
-                    + " If too many disks are lost for good, see \"When the controllers' disks are"
-                    + " lost\" in Deploy/lost-quorum.md.")
+                    + " Leave the brokers running, and format nothing.")
+        }
+        // R28: the page for lost disks is named only if the voters that may still have theirs are too few.
+        let replaced = survey.voters.filter(survey.hasOtherDirectory)
+        if survey.voters.count - replaced.count < survey.majority, !replaced.isEmpty {
+            lines.append(
+                "These controllers run with other directories than those that vote: "
+                    + replaced.map { "\($0.id)" }.joined(separator: ", ")
+                    + ". Check that their disks are mounted. If the disks are lost for good, see"
+                    + " Deploy/lost-quorum.md.")
+        }
+        for report in survey.reports.sorted(by: { $0.id < $1.id }) where report.role == .controller
+        {
+            lines += report.problems.map { "Controller \(report.id): \($0)." }
         }
         return lines
     }
@@ -71,10 +80,7 @@ struct LostQuorum {
     /// A voter's state, by itself if it answers.
     func state(of voter: NodeReport.Voter) -> String {
         if let report = survey.report(of: voter) { return report.quorumState }
-        if survey.reports.contains(where: { $0.role == .controller && $0.id == voter.id }) {
-            return "lost its disk"
-        }
-        return "unreachable"
+        return survey.hasOtherDirectory(voter) ? "lost its disk" : "unreachable"
     }
 
     /// What else the output says of a voter.

@@ -58,6 +58,16 @@ struct PatienceOptions: ParsableArguments {
     var duration: Duration { .seconds(timeout) }
 }
 
+/// Whether a change of the voters is made although it would leave no live majority.
+struct VoterForceOptions: ParsableArguments {
+    @Flag(
+        help: """
+            Make the change even if the live, caught-up voters are no majority afterwards. The quorum \
+            then has no leader until enough of the remaining voters are back.
+            """)
+    var force = false
+}
+
 /// `millrace quorum add-voter`: makes a controller that follows the quorum a voter.
 struct QuorumAddVoterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -67,6 +77,9 @@ struct QuorumAddVoterCommand: AsyncParsableCommand {
             Format the controller with --no-initial-controllers and start it first; this waits until it \
             has caught up. One change at a time. An even number of voters survives no more failures \
             than the odd number below it.
+
+            This also replaces a lost disk: if a voter with the same node id and another directory has \
+            stopped, it is removed and the running controller is added in its place.
             """)
 
     @Argument(
@@ -76,6 +89,8 @@ struct QuorumAddVoterCommand: AsyncParsableCommand {
             valueName: "id@host:port[/directory-id]"))
     var voter: String
 
+    @OptionGroup var trial: DryRunOptions
+    @OptionGroup var safety: VoterForceOptions
     @OptionGroup var patience: PatienceOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -89,11 +104,13 @@ struct QuorumAddVoterCommand: AsyncParsableCommand {
         guard let address = voter.address else { return }
         let voters = try await client.withClient { client in
             try await Admin(client: client).addVoter(
-                voter.id, at: address, directoryID: voter.directoryID, timeout: patience.duration)
+                voter.id, at: address, directoryID: voter.directoryID, force: safety.force,
+                validateOnly: trial.dryRun, timeout: patience.duration)
         }
+        let outcome = trial.dryRun ? "would be a voter" : "is a voter now"
         printResult(
-            output.output, json: voters.votersJSON,
-            text: ["Controller \(voter.id) is a voter now. Voters: \(voters.voterText)"])
+            output.output, json: voters.votersJSON(dryRun: trial.dryRun),
+            text: ["Controller \(voter.id) \(outcome). Voters: \(voters.voterText)"])
     }
 }
 
@@ -103,9 +120,9 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
         commandName: "remove-voter",
         abstract: "Make a voter an observer; also one that is gone for good.",
         discussion: """
-            A controller that is removed keeps following the quorum until it is stopped. To replace a \
-            voter whose disk is lost, remove it, format its new disk with --no-initial-controllers, \
-            start it and add it again.
+            The change is refused if the live, caught-up voters would be no majority afterwards, so remove \
+            dead voters first. A controller that is removed keeps following the quorum until it is \
+            stopped. To replace a voter whose disk is lost, `add-voter` alone is enough.
             """)
 
     @Argument(
@@ -114,6 +131,8 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
             valueName: "id[/directory-id]"))
     var voter: String
 
+    @OptionGroup var trial: DryRunOptions
+    @OptionGroup var safety: VoterForceOptions
     @OptionGroup var patience: PatienceOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -126,11 +145,13 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
         let voter = try VoterArgument.withoutAddress(voter)
         let voters = try await client.withClient { client in
             try await Admin(client: client).removeVoter(
-                voter.id, directoryID: voter.directoryID, timeout: patience.duration)
+                voter.id, directoryID: voter.directoryID, force: safety.force,
+                validateOnly: trial.dryRun, timeout: patience.duration)
         }
+        let outcome = trial.dryRun ? "would no longer be a voter" : "is no longer a voter"
         printResult(
-            output.output, json: voters.votersJSON,
-            text: ["Controller \(voter.id) is no longer a voter. Voters: \(voters.voterText)"])
+            output.output, json: voters.votersJSON(dryRun: trial.dryRun),
+            text: ["Controller \(voter.id) \(outcome). Voters: \(voters.voterText)"])
     }
 }
 
@@ -168,5 +189,7 @@ struct QuorumTransferCommand: AsyncParsableCommand {
 }
 
 extension [QuorumReplicaDescription] {
-    fileprivate var votersJSON: JSONValue { .object([("voters", .array(map(\.json)))]) }
+    fileprivate func votersJSON(dryRun: Bool) -> JSONValue {
+        .object([("voters", .array(map(\.json))), ("dryRun", .bool(dryRun))])
+    }
 }

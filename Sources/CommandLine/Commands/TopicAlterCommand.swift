@@ -31,6 +31,7 @@ struct TopicAlterCommand: AsyncParsableCommand {
     var partitions: Int32?
 
     @OptionGroup var trial: DryRunOptions
+    @OptionGroup var safety: ConfigForceOptions
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -67,7 +68,8 @@ struct TopicAlterCommand: AsyncParsableCommand {
     func run() async throws {
         if let partitions { return try await grow(to: partitions) }
         try await alterConfigs(
-            of: .topic(topic), try changes, dryRun: trial.dryRun, client: client,
+            of: .topic(topic), try changes, dryRun: trial.dryRun, force: safety.force,
+            client: client,
             output: output.output)
     }
 

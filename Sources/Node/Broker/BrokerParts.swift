@@ -159,7 +159,7 @@ final class BrokerParts: @unchecked Sendable {
                 load: load, measures: measures,
                 quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() }),
             partitions: markers.partitions, producerIDs: producerIDs,
-            logDirs: LogDirsService(local: local, replicas: replicas),
+            logDirs: LogDirsService(local: local, metadata: metadata, replicas: replicas),
             replicaFetches: ReplicaFetchService(replicas: replicas, open: followerStreams),
             groups: groups, transactions: transactions, markers: markers,
             queues: coordinators.queues)

@@ -1,5 +1,6 @@
 import Essentials
 import Logging
+import Metadata
 import NIOCore
 import Storage
 import Synchronization
@@ -58,8 +59,19 @@ extension Replica {
     }
 }
 
+extension MetadataImage {
+    /// Whether a stray log may belong to a partition that has no leader, and so must not be deleted (C16).
+    func mayNeed(_ stray: StrayLog) -> Bool {
+        guard let topic = topic(named: stray.folder.topic), stray.topicID ?? topic.id == topic.id,
+            let state = partition(
+                TopicPartition(topic: topic.id, partition: stray.folder.partition))
+        else { return false }
+        return state.leader == nil
+    }
+}
+
 extension ReplicaDisks {
-    fileprivate func stray(named name: String) -> (disk: ReplicaDisk, stray: StrayLog)? {
+    func stray(named name: String) -> (disk: ReplicaDisk, stray: StrayLog)? {
         let all = strays.withLock { $0 }
         for (disk, strays) in zip(disks, all) where !disk.hasFailed {
             if let stray = strays.first(where: { $0.name == name }) { return (disk, stray) }

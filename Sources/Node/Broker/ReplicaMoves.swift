@@ -140,6 +140,7 @@ extension ReplicaManager {
                 guard round < Self.maxRounds else {
                     throw .offline("records come in as fast as they are copied; raise the rate")
                 }
+                try checkFreeSpace(for: copy.missing(of: plan), on: move.target)
                 round += 1
                 try copy.copy(plan) { count throws(LogError) in
                     guard !move.isCancelled else { throw .closed }
@@ -152,6 +153,16 @@ extension ReplicaManager {
             throw error
         }
         try finish(move, copy, from: source)
+    }
+
+    /// Refuses a copy that would fill the target disk, and so take the replicas that are there offline (C16).
+    private func checkFreeSpace(for bytes: Int, on target: ReplicaDisk) throws(LogError) {
+        let directory = target.directory
+        guard let free = (try? directory.fileSystem.space(at: directory.path))?.free, free < bytes
+        else { return }
+        throw .offline(
+            "\(directory.path) has \(free) bytes free, and the move needs \(bytes); free some space there"
+        )
     }
 
     /// Does what is left while the replica waits.

@@ -18,7 +18,7 @@ extension AdminService {
     func describeNode() -> NodeDescription {
         NodeDescription(
             clusterID: clusterID, id: local, quorum: quorum.view(), image: controller.committed,
-            problems: processProblems())
+            problems: quorum.problems + processProblems())
     }
 
     func unregisterBroker(_ broker: NodeID, _ call: ServiceCall<Void>) {

@@ -13,12 +13,15 @@ protocol QuorumControl: AnyObject {
     func describe() -> QuorumDescription
     /// What this node knows itself, leader or not.
     func view() -> QuorumView
+    /// Findings about this controller and, on the leader, about the voter set.
+    var problems: [String] { get }
     func addVoter(
-        id: NodeID, directory: DirectoryID?, host: String, port: Int, deadline: NIODeadline,
+        id: NodeID, directory: DirectoryID?, host: String, port: Int, options: VoterChangeOptions,
+        deadline: NIODeadline,
         check: @escaping (_ levels: ClosedRange<Int32>?) throws(QuorumError) -> Void,
         completion: @escaping (Result<[Voter], QuorumError>) -> Void)
     func removeVoter(
-        id: NodeID, directory: DirectoryID?, deadline: NIODeadline,
+        id: NodeID, directory: DirectoryID?, options: VoterChangeOptions, deadline: NIODeadline,
         completion: @escaping (Result<[Voter], QuorumError>) -> Void)
     func transferLeadership(
         to successor: NodeID?, deadline: NIODeadline,
@@ -45,11 +48,12 @@ extension AdminService {
     ///
     /// - Parameter directory: the id of its metadata log directory; `nil` if only one replica has this id.
     func addVoter(
-        _ id: NodeID, directory: DirectoryID?, host: String, port: Int,
+        _ id: NodeID, directory: DirectoryID?, host: String, port: Int, options: VoterChangeOptions,
         _ call: ServiceCall<[Voter]>
     ) {
         quorum.addVoter(
-            id: id, directory: directory, host: host, port: port, deadline: deadline(of: call),
+            id: id, directory: directory, host: host, port: port, options: options,
+            deadline: deadline(of: call),
             check: { [self] levels throws(QuorumError) in try checkNewVoter(id, levels) }
         ) { [self] in complete(call, $0) }
     }
@@ -77,8 +81,13 @@ extension AdminService {
     /// Makes a voter an observer; answers with the voters that remain.
     ///
     /// - Parameter directory: if it is given, only a voter with this directory is removed.
-    func removeVoter(_ id: NodeID, directory: DirectoryID?, _ call: ServiceCall<[Voter]>) {
-        quorum.removeVoter(id: id, directory: directory, deadline: deadline(of: call)) {
+    func removeVoter(
+        _ id: NodeID, directory: DirectoryID?, options: VoterChangeOptions,
+        _ call: ServiceCall<[Voter]>
+    ) {
+        quorum.removeVoter(
+            id: id, directory: directory, options: options, deadline: deadline(of: call)
+        ) {
             [self] in complete(call, $0)
         }
     }

@@ -123,12 +123,16 @@ final class AdminService: @unchecked Sendable {
 
     // MARK: Configs
 
+    /// - Parameter isForced: partitions may fall below `min.insync.replicas`.
     func alterConfigs(
         of resource: ConfigResource, _ alterations: [ConfigAlteration], validateOnly: Bool,
+        isForced: Bool,
         _ call: ServiceCall<Void>
     ) {
         decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
-            try state.alterConfigs(of: resource, alterations)
+            let result = try state.alterConfigs(of: resource, alterations)
+            if !isForced { try state.checkPartitionsStayWritable(after: result) }
+            return result
         }
     }
 

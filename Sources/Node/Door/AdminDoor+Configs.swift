@@ -14,7 +14,8 @@ extension AdminDoor {
                 throw Failure(.invalidRequest, "say what to change: `changes` is empty")
             }
             admin.alterConfigs(
-                of: resource, alterations, validateOnly: request.validateOnly, call)
+                of: resource, alterations, validateOnly: request.validateOnly,
+                isForced: request.force, call)
         } answer: { _ in
             WireAlterConfigsResponse()
         },

@@ -14,12 +14,7 @@ extension AdminDoor {
         },
         AdminMethod("Quorum/AddVoter") {
             (request: WireAddVoterRequest, admin, call: ServiceCall<[Voter]>) throws(Failure) in
-            guard request.hasID else {
-                throw Failure(.invalidRequest, "say which controller: `id` is missing")
-            }
-            admin.addVoter(
-                NodeID(request.id), directory: try directoryID(request.directoryID),
-                host: request.host, port: Int(request.port), call)
+            try addVoter(request, isDryRun: false, admin, call)
         } answer: { voters in
             var answer = WireAddVoterResponse()
             answer.voters = voters.map { WireQuorumReplica($0) }
@@ -28,13 +23,22 @@ extension AdminDoor {
         AdminMethod("Quorum/RemoveVoter") {
             (request: WireRemoveVoterRequest, admin, call: ServiceCall<[Voter]>)
                 throws(Failure) in
-            guard request.hasID else {
-                throw Failure(.invalidRequest, "say which controller: `id` is missing")
-            }
-            admin.removeVoter(
-                NodeID(request.id), directory: try directoryID(request.directoryID), call)
+            try removeVoter(request, isDryRun: false, admin, call)
         } answer: { voters in
             var answer = WireRemoveVoterResponse()
+            answer.voters = voters.map { WireQuorumReplica($0) }
+            return answer
+        },
+        AdminMethod("Quorum/ValidateVoterChange") {
+            (request: WireValidateVoterChangeRequest, admin, call: ServiceCall<[Voter]>)
+                throws(Failure) in
+            switch request.change {
+            case .add(let add): try addVoter(add, isDryRun: true, admin, call)
+            case .remove(let remove): try removeVoter(remove, isDryRun: true, admin, call)
+            case nil: throw Failure(.invalidRequest, "say which change: `add` or `remove`")
+            }
+        } answer: { voters in
+            var answer = WireValidateVoterChangeResponse()
             answer.voters = voters.map { WireQuorumReplica($0) }
             return answer
         },
@@ -51,6 +55,31 @@ extension AdminDoor {
             return answer
         },
     ]
+
+    private static func addVoter(
+        _ request: WireAddVoterRequest, isDryRun: Bool, _ admin: AdminService,
+        _ call: ServiceCall<[Voter]>
+    ) throws(Failure) {
+        guard request.hasID else {
+            throw Failure(.invalidRequest, "say which controller: `id` is missing")
+        }
+        admin.addVoter(
+            NodeID(request.id), directory: try directoryID(request.directoryID),
+            host: request.host, port: Int(request.port),
+            options: VoterChangeOptions(isForced: request.force, isDryRun: isDryRun), call)
+    }
+
+    private static func removeVoter(
+        _ request: WireRemoveVoterRequest, isDryRun: Bool, _ admin: AdminService,
+        _ call: ServiceCall<[Voter]>
+    ) throws(Failure) {
+        guard request.hasID else {
+            throw Failure(.invalidRequest, "say which controller: `id` is missing")
+        }
+        admin.removeVoter(
+            NodeID(request.id), directory: try directoryID(request.directoryID),
+            options: VoterChangeOptions(isForced: request.force, isDryRun: isDryRun), call)
+    }
 
     /// - Returns: `nil` for an empty text.
     private static func directoryID(_ text: String) throws(Failure) -> DirectoryID? {

@@ -127,7 +127,7 @@ enum MethodAccess: Sendable {
     private static let quorum: [String: MethodAccess] = [
         "DescribeQuorum": cluster(.describe),
         "AddVoter": cluster(.alter), "RemoveVoter": cluster(.alter),
-        "TransferLeadership": cluster(.alter),
+        "ValidateVoterChange": cluster(.alter), "TransferLeadership": cluster(.alter),
         "ShowMetadata": cluster(.describe, .describeConfigs),
         "DumpMetadata": cluster(.describe, .describeConfigs),
     ]

@@ -7,6 +7,7 @@ internal import Metadata
 internal import NIOCore
 internal import Protocol
 internal import Quorum
+internal import Raft
 internal import Telemetry
 
 /// How a controller does, for monitoring.
@@ -65,7 +66,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         }
     }
 
-    /// Whether a majority of voters remains that the leader hears from.
+    /// Whether a majority of voters remains that is caught up; a voter that still refetches its log cannot vote.
     static func safetyOfStop(
         of controller: NodeID, in quorum: WireDescribeQuorumResponse, maxSilence: Duration
     ) -> HealthVerdict {
@@ -74,8 +75,8 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         // The leader has heard of itself just now, by the clock from which all these times are.
         let now = voters.filter(\.hasLastFetchTimestamp).map(\.lastFetchTimestamp).max() ?? 0
         let others = voters.filter { voter in
-            voter.id != controller.rawValue && voter.hasLastFetchTimestamp
-                && now - voter.lastFetchTimestamp <= maxSilence.milliseconds
+            voter.id != controller.rawValue && voter.hasLastCaughtUpTimestamp
+                && now - voter.lastCaughtUpTimestamp <= maxSilence.milliseconds
         }
         let majority = voters.count / 2 + 1
         guard others.count >= majority else {
@@ -123,8 +124,11 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         _ leading: QuorumDescription.Leading, since: Int64?, to samples: inout MetricSamples
     ) {
         let now = SystemClock.unixMilliseconds
+        samples.add(NodeMetrics.voters, leading.voters.count)
         for voter in leading.voters {
             let labels: MetricSamples.Labels = [("voter", "\(voter.id)")]
+            let isMismatched = leading.directoryMismatches.contains { $0.id == voter.id }
+            samples.add(NodeMetrics.voterDirectoryMismatch, isMismatched ? 1 : 0, labels)
             if let end = voter.logEndOffset {
                 samples.add(NodeMetrics.voterLag, max(0, leading.logEndOffset - end), labels)
             }

@@ -40,6 +40,12 @@ enum NodeMetrics {
     static let voterSilence = Metric.gauge(
         "millrace_quorum_voter_silence_seconds",
         "How long the quorum's leader has heard nothing of a voter.")
+    static let voters = Metric.gauge(
+        "millrace_quorum_voters", "The number of voters of the metadata quorum.")
+    static let voterDirectoryMismatch = Metric.gauge(
+        "millrace_quorum_voter_directory_mismatch",
+        "Whether a controller runs with this voter's node id and another directory id, and so has no vote."
+    )
 
     // MARK: The cluster, as the active controller sees it; other nodes don't have these
 

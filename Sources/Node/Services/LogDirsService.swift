@@ -12,6 +12,7 @@ struct LogDirsService: Sendable {
     }
 
     let local: NodeID
+    let metadata: BrokerMetadata
     let replicas: ReplicaManager
 
     // MARK: Moving
@@ -35,6 +36,12 @@ struct LogDirsService: Sendable {
         guard !disk.hasFailed else {
             throw Failure(.kafkaStorageError, "\(move.directory) has failed on broker \(local)")
         }
+        // The directory that the replica is in may always be named: that cancels a move.
+        guard !disk.isFull || disk.directory.hasFolder(replica.folder.name) else {
+            throw Failure(
+                .kafkaStorageError,
+                "\(move.directory) is full on broker \(local); free some space there first")
+        }
         replicas.move(replica, to: disk, rate: bytesPerSecond)
     }
 
@@ -50,6 +57,18 @@ struct LogDirsService: Sendable {
 
     /// Answers with the names of those that were there.
     func deleteStrays(named names: Set<String>, _ call: ServiceCall<[String]>) {
+        let image = metadata.current
+        for name in names.sorted() {
+            guard let stray = replicas.disks.stray(named: name)?.stray, image.mayNeed(stray) else {
+                continue
+            }
+            return call.fail(
+                Failure(
+                    .invalidRequest,
+                    "\(stray.folder) has no leader, and \(name) on broker \(local) may be the only copy of "
+                        + "its records; bring the partition back first (see `millrace topic restore`), or "
+                        + "delete the topic"))
+        }
         // On a storage thread, as it may wait for a disk.
         replicas.onPool { [disks = replicas.disks] in
             call.succeed(disks.deleteStrays(named: names))

@@ -88,11 +88,14 @@ final class MetadataLog {
                 (log, report) = try Log.open(
                     at: folder, config: config, fileSystem: fileSystem, afterCleanShutdown: false)
             }
-            if case .damaged(let offset, _) = report.outcome { throw LogError.damaged(at: offset) }
+            if case .damaged(let offset, _) = report.outcome {
+                try? log.close(clean: false)
+                throw LogError.damaged(at: offset)
+            }
             ids = try Self.snapshots(in: folder, fileSystem)
         } catch {
             if case .damaged(let offset) = error { throw .damagedLog(path: folder, at: offset) }
-            throw .storage(error)
+            throw error.isDamage ? .damagedLog(path: folder, at: 0) : .storage(error)
         }
         let opened = MetadataLog(directory: directory, log: log, epochBeforeStart: .none)
         do throws(QuorumError) {

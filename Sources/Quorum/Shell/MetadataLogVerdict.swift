@@ -5,6 +5,8 @@ internal import Storage
 enum MetadataLogVerdict: Hashable {
     /// It leaves the quorum, and comes back with what is on disk as soon as that can be opened.
     case comeBack
+    /// A controller's files are corrupt: it waits for a leader, and replaces them with that leader's.
+    case refetch(QuorumError)
     /// It stays away until somebody has looked at the disk.
     case giveUp(QuorumError)
 
@@ -40,7 +42,7 @@ enum MetadataLogVerdict: Hashable {
             // The batches of another replica were no good, and the log is as it was.
             self = .comeBack
         case .corruptBatch, .missingRecords, .damaged:
-            self = .giveUp(.damagedLog(path: facts.folder, at: facts.offset))
+            self = .refetch(.damagedLog(path: facts.folder, at: facts.offset))
         case .io, .offline, .offsetOutOfRange, .inUse, .unexpectedFile, .closed:
             self = .giveUp(.storage(error))
         }
@@ -50,7 +52,9 @@ enum MetadataLogVerdict: Hashable {
     init(opening error: QuorumError, _ facts: Facts) {
         switch error {
         case .storage(let failure): self.init(failure, facts)
-        case .damagedState, .damagedLog, .damagedSnapshot, .missingSnapshot, .unreadable,
+        case .damagedLog, .damagedSnapshot, .missingSnapshot:
+            self = facts.isController ? .refetch(error) : .giveUp(error)
+        case .damagedState, .unreadable,
             .invalidOptions, .otherCluster, .diverged, .stopped, .notLeader, .batchTooLarge,
             .refused, .unknownOutcome, .replacedQuorum:
             self = .giveUp(error)

@@ -14,6 +14,8 @@ enum QuorumEvent: Sendable {
     /// Nobody knows where the replica is that was to be asked.
     case addressUnknown(PeerQuestion)
     case connectionLost(to: NodeID)
+    /// Another controller has told this one, whose log is corrupt, who leads.
+    case probeAnswered(PeerResponse)
     /// Something that was begun on the disk has ended; the number is that of the participation it was for.
     case disk(DiskReport, participation: Int)
     /// The note of what an observer knows to be committed is written, or could not be.
@@ -53,6 +55,8 @@ enum DiskReport: Sendable {
     case snapshotTaken(SnapshotID, Result<Int, any Error>, FlushTicket?, begun: MonotonicTime)
     /// With the voters that a fetched snapshot holds.
     case snapshotVerified(SnapshotID, Result<VoterSet?, any Error>)
+    /// With what is wrong with a snapshot that was served, if anything.
+    case servedSnapshotChecked(QuorumError?)
     /// With what installs the snapshot's state.
     case snapshotLoaded(
         SnapshotID, Result<@Sendable () -> Void, any Error>, begun: MonotonicTime)

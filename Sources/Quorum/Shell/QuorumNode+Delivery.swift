@@ -52,7 +52,7 @@ extension QuorumNode {
             } catch {
                 logger.critical(
                     "a committed batch can't be read", metadata: ["error": "\(error.reason)"])
-                return giveUp(damagedLog)
+                return options.isController ? awaitRefetch(after: damagedLog) : giveUp(damagedLog)
             }
             running.snapshots.bytesSinceLast += bytes.readableBytes
             for batch in batches where batch.baseOffset >= deliveredOffset {
@@ -128,6 +128,8 @@ extension QuorumNode {
             // An observer's snapshots are copies, as its log is: what is missing is fetched again.
             try? fileSystem.remove(path)
             storageFailed(.damaged(at: id.endOffset), in: running)
+        case let known? where options.isController && known.isOfMetadataFiles:
+            awaitRefetch(after: known)
         case .storage(let failure):
             storageFailed(failure, in: running)
         case let known?:

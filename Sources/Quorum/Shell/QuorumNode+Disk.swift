@@ -81,7 +81,7 @@ extension QuorumNode {
         case .running: break
         case .stopping: return origin.log.completeFlush(ticket)
         // The log is closed.
-        case .created, .away, .ended: return
+        case .created, .away, .corrupt, .ended: return
         }
         origin.log.completeFlush(ticket)
         step(.logDurable(end: ticket.end, truncations: truncations))

@@ -21,6 +21,7 @@ extension QuorumNode {
         case .answer(let result, let question): take(result, to: question)
         case .addressUnknown(let question): failed(question)
         case .connectionLost(let peer): step(.connectionLost(to: peer))
+        case .probeAnswered(let response): probeAnswered(response)
         case .disk(let report, let number): take(report, number)
         case .commitWritten: commit.endWriting()
         case .timer(let timer): take(timer)
@@ -40,6 +41,7 @@ extension QuorumNode {
             tellOwnAddress()
             considerSnapshot()
             explainStandstill()
+            continueAwaitingRefetch()
         }
     }
 
@@ -80,6 +82,9 @@ extension QuorumNode {
             snapshotTaken(id, result, ticket, begun: begun, participation)
         case .snapshotVerified(let id, let result):
             snapshotVerified(id, result, participation)
+        case .servedSnapshotChecked(let error):
+            participation.diskWork.remove(.snapshotCheck)
+            if let error, error.isOfMetadataFiles { servedCorruptData(error, in: participation) }
         case .snapshotLoaded(let id, let result, let begun):
             snapshotLoaded(id, result, begun: begun, participation)
         case .logStartNoted(let ticket, let error):
@@ -91,12 +96,13 @@ extension QuorumNode {
 
     /// The participation that a report is for, unless it was over before the present one began.
     private func participation(_ number: Int) -> Participation? {
-        let last: Participation
+        let last: Participation?
         switch phase {
         case .running(let running), .stopping(let running): last = running
         case .away(let absence): last = absence.previous
+        case .corrupt(let corrupt): last = corrupt.previous
         case .created, .ended: return nil
         }
-        return last.number == number ? last : nil
+        return last?.number == number ? last : nil
     }
 }

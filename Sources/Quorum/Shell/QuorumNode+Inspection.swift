@@ -24,6 +24,23 @@ extension QuorumNode {
             })
     }
 
+    /// What an operator should know about this controller's part in the quorum, each with the next step.
+    package var problems: [String] {
+        eventLoop.preconditionInEventLoop()
+        if case .corrupt(let corrupt) = phase { return [corrupt.problem] }
+        guard let running else { return [] }
+        if let reason = standstill.reason(running.raft, now: now) {
+            return ["no controller can be elected: \(reason)"]
+        }
+        if running.raft.lostEnd != nil {
+            return [
+                "it is fetching metadata that it had lost, and cannot vote yet; keep the other "
+                    + "controllers running, and watch `millrace quorum replication`"
+            ]
+        }
+        return describe().leading?.problems ?? []
+    }
+
     package func describe() -> QuorumDescription {
         var description = QuorumDescription(clusterID: options.clusterID)
         guard let running else { return description }
@@ -74,7 +91,7 @@ extension QuorumNode {
             voters: voters.sorted { $0.id < $1.id },
             observers: leader.observers.sorted { $0.key < $1.key }.map {
                 replica($0.key.id, $0.value)
-            })
+            }, directoryMismatches: raft.directoryMismatches(now: now))
     }
 
     private func bytes(of snapshot: SnapshotID, in running: Participation) -> Int? {
@@ -90,7 +107,9 @@ extension QuorumNode {
         let now = now
         let isDue = standstill.isDue(
             hearsLeader: running?.raft.hearsLeader ?? true, now: now)
-        guard isDue, let running, let reason = StandstillNotice.reason(running.raft) else { return }
+        guard isDue, let running, let reason = standstill.reason(running.raft, now: now) else {
+            return
+        }
         standstill.wasGiven(at: now)
         logger.error("no controller can be elected: \(reason)")
     }

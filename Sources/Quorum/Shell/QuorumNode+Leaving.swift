@@ -29,16 +29,17 @@ extension QuorumNode {
                 let election = ElectionState(
                     epoch: running.raft.election.epoch, leader: running.raft.leader)
                 leave(running, backTo: options.isController ? nil : election)
+            case .refetch(let reason): awaitRefetch(after: reason)
             case .giveUp(let reason): giveUp(reason)
             }
-        case .running, .away:
+        case .running, .away, .corrupt:
             // That state machine is gone, but the next one would rely on the same disk.
             if case .giveUp(let reason) = verdict { giveUp(reason) }
         case .created, .stopping, .ended: break
         }
     }
 
-    private var storageFacts: MetadataLogVerdict.Facts {
+    var storageFacts: MetadataLogVerdict.Facts {
         MetadataLogVerdict.Facts(
             isController: options.isController, directoryFailure: directory?.health.failure,
             folder: metadataFolder, offset: deliveredOffset)
@@ -53,8 +54,10 @@ extension QuorumNode {
     }
 
     func committedRecords(of participation: Participation) -> CommittedRecords {
+        // A controller that refetches its log has applied more than the log holds, as an observer may have.
         CommittedRecords(
-            end: committedOffset(of: participation), isController: options.isController)
+            end: committedOffset(of: participation),
+            isController: options.isController && participation.raft.lostEnd == nil)
     }
 
     /// A leader's log contradicts what this replica knows to be committed.
@@ -77,7 +80,7 @@ extension QuorumNode {
         case .running(let running):
             logger.critical("this node stays out of the quorum: \(error)")
             end(running, .ended)
-        case .away:
+        case .away, .corrupt:
             logger.critical("this node stays out of the quorum: \(error)")
             phase = .ended
         case .created, .stopping, .ended: return
@@ -87,7 +90,7 @@ extension QuorumNode {
     }
 
     /// Ends a participation whose log can't be relied on.
-    private func end(_ running: Participation, _ next: QuorumPhase) {
+    func end(_ running: Participation, _ next: QuorumPhase) {
         lastKnown = LastKnown(running.raft)
         phase = next
         sayGoodbye(running)
@@ -150,6 +153,7 @@ extension QuorumNode {
             case .comeBack:
                 logger.error("the metadata log can't be opened", metadata: ["error": "\(error)"])
                 return reopen(after: Self.retryDelay)
+            case .refetch(let reason): return awaitRefetch(after: reason)
             case .giveUp(let reason): return giveUp(reason)
             }
         }

@@ -51,20 +51,19 @@ extension QuorumNode {
         bootstrapRecords = found.bootstrapRecords
         recallCommit(found.snapshot)
         let local = ReplicaKey(id: options.local, directory: options.directory)
-        if options.isController, !(found.voters.current?.isVoter(local) ?? false) {
-            logger.notice(
-                "this controller is no voter; it observes until `millrace quorum add-voter`",
-                metadata: ["replica": "\(local)"])
-        }
         let raft = RaftNode(
             local: local, voters: found.voters, bootstrap: addresses.bootstrapIDs, config: config,
             election: stored ?? .initial, log: found.state, acknowledged: lastAcknowledgedEnd(),
             snapshot: found.snapshot,
             generator: SeededGenerator(seed: .random(in: .min ... .max)), now: now)
-        if let end = raft.lostEnd {
+        if raft.lostEnd != nil {
             logger.error(
                 "this controller has lost metadata that it had acknowledged; it fetches it again",
-                metadata: ["from": "\(raft.log.endOffset)", "to": "\(end.endOffset)"])
+                metadata: ["from": "\(raft.log.endOffset)"])
+        } else if options.isController, !raft.isVoter {
+            logger.notice(
+                "this controller is no voter; it observes until `millrace quorum add-voter`",
+                metadata: ["replica": "\(local)"])
         }
         recognition.beginSearch(now: now)
         participations += 1
@@ -78,7 +77,7 @@ extension QuorumNode {
     }
 
     /// How this replica voted, as last written, and certainly on disk.
-    private func storedElection() throws(QuorumError) -> ElectionState {
+    func storedElection() throws(QuorumError) -> ElectionState {
         let stored: ElectionState
         switch try stateFile.read(clusterID: options.clusterID) {
         case .missing:
@@ -108,7 +107,7 @@ extension QuorumNode {
     // MARK: What was acknowledged
 
     /// Where the log of this controller ended when others were last told that it is durable.
-    private func lastAcknowledgedEnd() -> EpochEnd? {
+    func lastAcknowledgedEnd() -> EpochEnd? {
         guard options.isController else { return nil }
         do throws(FileError) {
             return try AcknowledgedEnd.read(from: options.directoryPath, fileSystem)

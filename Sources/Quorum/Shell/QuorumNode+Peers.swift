@@ -141,7 +141,10 @@ extension QuorumNode {
         logger.debug(
             "quorum request failed",
             metadata: ["peer": "\(question.peer)", "request": "\(request)", "error": "\(error)"])
-        if error.code == .inconsistentClusterID, !options.isController {
+        // A voter's former address may belong to another cluster by now; only a bootstrap server is decisive.
+        if error.code == .inconsistentClusterID, !options.isController,
+            address(of: question.respondent).map(options.bootstrapServers.contains) ?? false
+        {
             // That controller will not change its mind. Another controller goes on asking, since its other
             // peers may belong to its cluster.
             return giveUp(.otherCluster(error.message))

@@ -12,7 +12,7 @@ extension QuorumNode {
         case .running(let running):
             running.raft.leader.flatMap { isRecognised($0) ? $0 : nil }
         case .away(let absence): absence.election?.leader
-        case .created, .stopping, .ended: nil
+        case .created, .corrupt, .stopping, .ended: nil
         }
     }
 

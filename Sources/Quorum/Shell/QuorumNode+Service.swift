@@ -32,7 +32,10 @@ extension QuorumNode {
     }
 
     private func admit(_ request: PeerRequest, _ pending: PendingRequest) {
-        guard let running else { return pending.refuse(.unavailable) }
+        guard let running else {
+            noteWhileCorrupt(request)
+            return pending.refuse(.unavailable)
+        }
         let token = newToken()
         running.requests[token] = pending
         handle(.request(request, token))
@@ -81,18 +84,28 @@ extension QuorumNode {
         var bytes = ByteBuffer()
         var outcome = FetchResponse.Outcome.records(
             [], highWatermark: answer.highWatermark, logStartOffset: answer.logStartOffset)
+        var isCorrupt = false
         if answer.below > answer.from {
             do throws(LogError) {
                 bytes = try running.log.read(
                     from: answer.from, below: answer.below,
                     maxBytes: min(max(pending.maxBytes, 1), options.maxFetchBytes))
+                // The replica would refuse corrupt batches for ever, and this leader would never learn why.
+                if (try? QuorumBatches.wholeBatches(in: bytes)) == nil {
+                    bytes = ByteBuffer()
+                    throw .damaged(at: answer.from)
+                }
             } catch {
+                isCorrupt = error.isDamage
                 logger.error("the metadata log can't be read", metadata: ["error": "\(error)"])
                 outcome = .unavailable
             }
         }
         let response = FetchResponse(epoch: answer.epoch, leader: answer.leader, outcome: outcome)
         respond(to: pending, .fetch(response), bytes: bytes, in: running)
+        if isCorrupt {
+            servedCorruptData(.damagedLog(path: metadataFolder, at: answer.from), in: running)
+        }
     }
 
     /// Sends an answer, with the address of the leader that it names.

@@ -138,6 +138,7 @@ extension QuorumNode {
         var outcome = FetchSnapshotResponse.Outcome.positionOutOfRange
         do throws(FileError) {
             let served = try open(id, in: running)
+            if position == 0 { checkServed(id, in: running) }
             if position >= 0, position < Int64(served.size) {
                 let most = min(maxBytes, options.snapshotChunkBytes, max(1, pending.maxBytes))
                 let count = min(most, served.size - Int(position))
@@ -159,6 +160,22 @@ extension QuorumNode {
         let response = FetchSnapshotResponse(
             epoch: running.raft.election.epoch, leader: options.local, outcome: outcome)
         respond(to: pending, .fetchSnapshot(response), bytes: bytes, in: running)
+    }
+
+    /// Reads a snapshot that a replica begins to fetch: that replica would refuse a corrupt one for ever.
+    private func checkServed(_ id: SnapshotID, in running: Participation) {
+        guard running.diskWork.insert(.snapshotCheck).inserted else { return }
+        let number = running.number
+        threads.snapshots.submit { [self] _ in
+            var failure: QuorumError?
+            do throws(QuorumError) {
+                var reader = try SnapshotReader(path: path(of: id), fileSystem: fileSystem)
+                try reader.finish()
+            } catch {
+                failure = error
+            }
+            report(.servedSnapshotChecked(failure), for: number)
+        }
     }
 
     private func open(

@@ -4,12 +4,34 @@ internal import Logging
 package import NIOCore
 package import Raft
 
+/// How an operator's change of the voters is carried out.
+package struct VoterChangeOptions: Hashable, Sendable {
+    /// Skips the check that the live, caught-up voters are a majority afterwards.
+    package var isForced: Bool
+    /// Makes all checks and reports the resulting voters, but changes nothing.
+    package var isDryRun: Bool
+
+    package init(isForced: Bool = false, isDryRun: Bool = false) {
+        self.isForced = isForced
+        self.isDryRun = isDryRun
+    }
+}
+
 /// Changing the voters, one at a time.
 extension QuorumNode {
     /// How long after a refusal that may pass the change is tried again.
     private static let changePause = TimeAmount.milliseconds(50)
 
-    /// Makes a controller that observes the log a voter.
+    /// An operator's request, from its arrival until it is answered.
+    private struct VoterRequest {
+        var change: VoterChange
+        var options: VoterChangeOptions
+        var deadline: NIODeadline
+        var check: (_ levels: ClosedRange<Int32>?) throws(QuorumError) -> Void = { _ in }
+        var completion: (Result<[Voter], QuorumError>) -> Void
+    }
+
+    /// Makes a controller that observes the log a voter, in place of a silent voter with the same node id.
     ///
     /// While it has not caught up, or another change is under way, it is tried again until `deadline`.
     /// - Parameters:
@@ -18,7 +40,8 @@ extension QuorumNode {
     ///     `nil` if it has not said.
     ///   - completion: called once, on the event loop, with the voters when that is committed.
     package func addVoter(
-        id: NodeID, directory: DirectoryID?, host: String, port: Int, deadline: NIODeadline,
+        id: NodeID, directory: DirectoryID?, host: String, port: Int,
+        options: VoterChangeOptions = VoterChangeOptions(), deadline: NIODeadline,
         check: @escaping (_ levels: ClosedRange<Int32>?) throws(QuorumError) -> Void = { _ in },
         completion: @escaping (Result<[Voter], QuorumError>) -> Void
     ) {
@@ -31,96 +54,99 @@ extension QuorumNode {
                         "a voter needs an id of 0 or more, and the host and port that it listens at"
                     )))
         }
-        change(
-            { running throws(QuorumError) in
-                try check(nil)
-                let directory: DirectoryID =
-                    if let directory { directory } else {
-                        try self.onlyDirectory(of: id, in: running)
-                    }
-                let voter = Voter(id: id, directory: directory, host: host, port: port)
-                // The call is repeated because its answer was lost.
-                if running.raft.voterSet?[id] == voter { return nil }
-                try check(self.metadataLevels(of: voter.key))
-                return .add(voter)
-            }, deadline: deadline, completion)
+        carryOut(
+            VoterRequest(
+                change: .add(Voter(id: id, directory: directory, host: host, port: port)),
+                options: options, deadline: deadline, check: check, completion: completion),
+            since: now)
     }
 
     /// Makes a voter an observer.
     ///
     /// - Parameter directory: if it is given, only a voter with this directory is removed.
     package func removeVoter(
-        id: NodeID, directory: DirectoryID?, deadline: NIODeadline,
-        completion: @escaping (Result<[Voter], QuorumError>) -> Void
+        id: NodeID, directory: DirectoryID?, options: VoterChangeOptions = VoterChangeOptions(),
+        deadline: NIODeadline, completion: @escaping (Result<[Voter], QuorumError>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
-        change(
-            { _ throws(QuorumError) in .remove(id: id, directory: directory) },
-            deadline: deadline, completion)
+        carryOut(
+            VoterRequest(
+                change: .remove(id: id, directory: directory), options: options, deadline: deadline,
+                completion: completion), since: now)
     }
 
-    /// The directory of the one replica that observes under this id.
-    private func onlyDirectory(
-        of id: NodeID, in running: Participation
-    ) throws(QuorumError) -> DirectoryID {
-        guard case .leader(let leading) = running.raft.role else {
-            throw .notLeader(leader, epoch: epoch)
-        }
-        if let voter = running.raft.voterSet?[id], let directory = voter.directory {
-            return directory
-        }
-        let known = leading.observers.keys.filter { $0.id == id }.compactMap(\.directory)
-        guard let first = known.first else { throw .notObserving(id) }
-        guard known.count == 1 else {
-            throw .refused(
-                .invalidVoterKey,
-                "replicas with \(known.count) directories observe as node \(id); name the directory"
-            )
-        }
-        return first
-    }
-
-    /// Decides on a change, appends it, and waits until it is committed.
+    /// Plans a request, appends its next step, and continues when that is committed.
     ///
-    /// - Parameter decide: called before each try; `nil` if there is nothing left to change.
-    private func change(
-        _ decide: @escaping (Participation) throws(QuorumError) -> VoterChange?,
-        deadline: NIODeadline, _ completion: @escaping (Result<[Voter], QuorumError>) -> Void
-    ) {
-        guard let running else { return completion(.failure(.stopped)) }
+    /// - Parameter start: only fetches from then on prove that a voter is live.
+    private func carryOut(_ request: VoterRequest, since start: MonotonicTime) {
+        guard let running else { return request.completion(.failure(.stopped)) }
         guard let leading = running.leading else {
-            return completion(.failure(.notLeader(leader, epoch: epoch)))
+            return request.completion(.failure(.notLeader(leader, epoch: epoch)))
         }
-        let retry = { (error: QuorumError) in
-            guard self.eventLoop.now + Self.changePause < deadline else {
-                return completion(.failure(error))
-            }
-            _ = self.eventLoop.assumeIsolated().scheduleTask(in: Self.changePause) {
-                self.change(decide, deadline: deadline, completion)
-            }
+        let plan = Result { () throws(VoterChangeError) in
+            try running.raft.plan(
+                request.change, isForced: request.options.isForced, requestedAt: start, now: now)
         }
-        let wanted: VoterChange?
         do throws(QuorumError) {
-            wanted = try decide(running)
-        } catch {
-            if case .refused(.voterNotFound, _) = error { return retry(error) }
-            return completion(.failure(error))
-        }
-        guard let wanted else {
-            // The change that made it so may still be uncommitted.
-            guard let last = running.raft.voters.currentOffset, last >= highWatermark else {
-                return completion(.success(voters))
+            try request.check(nil)
+            if case .success(let plan) = plan, case .add(let voter)? = plan.steps.last {
+                try request.check(metadataLevels(of: voter.key))
             }
-            return wait(for: last, leading, deadline, completion, in: running)
+        } catch {
+            return request.completion(.failure(error))
         }
-        admit(.caller(.changeVoters(wanted)))
         do throws(VoterChangeError) {
-            try append(wanted) { offset in
-                wait(for: offset, leading, deadline, completion, in: running)
+            let plan = try plan.get()
+            guard let step = plan.steps.first, !request.options.isDryRun else {
+                return request.completion(.success(plan.voters.voters))
+            }
+            let committed =
+                plan.steps.count > 1
+                ? continuation(of: request, with: plan.steps[1]) : request.completion
+            admit(.caller(.changeVoters(step)))
+            try append(step) { offset in
+                wait(for: offset, leading, request.deadline, committed, in: running)
             }
         } catch {
-            let (failure, mayPass) = error.meaning(for: wanted)
-            if mayPass { retry(failure) } else { completion(.failure(failure)) }
+            retry(request, after: error, since: start, in: running)
+        }
+    }
+
+    /// Returns what adds the new directory of a voter, once the removal of the old one is committed.
+    private func continuation(
+        of request: VoterRequest, with addition: VoterChange
+    ) -> (Result<[Voter], QuorumError>) -> Void {
+        var rest = request
+        rest.change = addition
+        rest.completion = { result in
+            request.completion(
+                result.mapError { error in
+                    guard case .refused(let code, let reason) = error else { return error }
+                    return .refused(
+                        code,
+                        "the old voter was removed, but the new one was not added: \(reason)")
+                })
+        }
+        return { [rest] result in
+            guard case .success = result else { return request.completion(result) }
+            // The commit is reported while effects are performed, so the next step waits for its own turn.
+            self.eventLoop.assumeIsolated().execute { self.carryOut(rest, since: self.now) }
+        }
+    }
+
+    /// Tries a request again after a refusal that may pass, or else reports the refusal.
+    private func retry(
+        _ request: VoterRequest, after error: VoterChangeError, since start: MonotonicTime,
+        in running: Participation
+    ) {
+        let (failure, policy) = error.meaning(for: request.change)
+        // After a long wait the voters have to prove again that they are live.
+        let start = policy == .untilDeadline && !request.options.isDryRun ? now : start
+        guard policy != .never, now < start + running.raft.config.checkQuorumTimeout,
+            eventLoop.now + Self.changePause < request.deadline
+        else { return request.completion(.failure(failure)) }
+        _ = eventLoop.assumeIsolated().scheduleTask(in: Self.changePause) {
+            self.carryOut(request, since: start)
         }
     }
 

@@ -112,7 +112,7 @@ package final class QuorumNode: @unchecked Sendable {
 
     /// Opens the log and takes part.
     ///
-    /// - Throws: `QuorumError`, when what is on disk is damaged, in use, or another cluster's.
+    /// - Throws: `QuorumError`, when what is on disk is unusable, in use, or another cluster's.
     package func start() throws {
         eventLoop.preconditionInEventLoop()
         guard case .created = phase else { return }
@@ -121,6 +121,8 @@ package final class QuorumNode: @unchecked Sendable {
         do throws(QuorumError) {
             if options.isController { directory = try lockDirectory() }
             try open(backTo: nil)
+        } catch  where options.isController && error.isOfMetadataFiles {
+            awaitRefetch(after: error)
         } catch {
             // Whoever repairs what is wrong may start another node here.
             closeFiles()
@@ -171,7 +173,7 @@ package final class QuorumNode: @unchecked Sendable {
     /// Takes no part any more; what was begun on the disk goes on until the threads have ended.
     private func leaveForGood() {
         switch phase {
-        case .created, .away: phase = .ended
+        case .created, .away, .corrupt: phase = .ended
         case .running(let running):
             phase = .stopping(running)
             lastKnown = LastKnown(running.raft)

@@ -9,12 +9,15 @@ internal import Raft
 ///   when an observer refuses its leader, to `stopping` when the node is stopped, and to `ended` when
 ///   somebody has to look at the disk.
 /// - `away`: opens its log again after a moment. Leads to `running`, or to `ended` when that is of no use.
+/// - `corrupt`: a controller found its log or a snapshot corrupt, in any of the phases above. Leads to `running`
+///   once there is a leader to refetch from, or to `ended` when there is no other controller.
 /// - `stopping`: waits until what it had begun on the disk has ended, then closes its log. Leads to `ended`.
 /// - `ended`: never takes part again.
 enum QuorumPhase {
     case created
     case running(Participation)
     case away(Absence)
+    case corrupt(CorruptLog)
     case stopping(Participation)
     case ended
 
@@ -108,4 +111,6 @@ struct DiskWork: OptionSet {
     static let snapshot = DiskWork(rawValue: 8)
     /// The log's start is noted, or what lies below is removed.
     static let logStart = DiskWork(rawValue: 16)
+    /// A snapshot that was served is checked.
+    static let snapshotCheck = DiskWork(rawValue: 32)
 }

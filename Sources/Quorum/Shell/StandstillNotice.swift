@@ -24,36 +24,42 @@ struct StandstillNotice {
 
     mutating func wasGiven(at now: MonotonicTime) { lastNotice = now }
 
-    /// Why the votes that there are do not suffice; `nil` if lost disks have nothing to do with it.
-    static func reason(_ raft: RaftNode) -> String? {
+    /// Why no leader is elected; `nil` before that has lasted, or if this controller cannot tell.
+    ///
+    /// R28: `accept-quorum` can lose committed metadata, so it is named only while a running voter itself
+    /// reports lost state.
+    func reason(_ raft: RaftNode, now: MonotonicTime) -> String? {
+        guard !raft.hearsLeader, let heard, now - heard >= Self.patience else { return nil }
+        func lastResort(_ subject: String) -> String {
+            "Start the other controllers on their own disks. Only if those disks are lost for good, stop "
+                + "\(subject) and run `millrace storage accept-quorum` there; committed metadata may be "
+                + "lost then (see Deploy/lost-quorum.md)"
+        }
+        if raft.lostEnd != nil {
+            return
+                "this controller has lost metadata that it had acknowledged, and does not vote for a "
+                + "controller that may lack it. \(lastResort("this controller"))"
+        }
         // The others may lead and vote without a controller that is no voter.
-        guard raft.isVoter else { return nil }
-        let wayOut =
-            "Start the controllers that still have their disks. If there are no others, run "
-            + "`millrace storage accept-quorum` with the configuration of "
-        if let end = raft.lostEnd {
+        guard raft.isVoter, let voters = raft.voterSet else { return nil }
+        let pasts = raft.pastsOfVoters(since: now - Self.patience / 2)
+        let others = voters.ids.filter { $0 != raft.local.id }
+        let silent = others.filter { pasts[$0] == nil }
+        if others.count - silent.count + 1 < voters.majority {
             return
-                "this controller has lost metadata that it had acknowledged: its log ends at offset "
-                + "\(raft.log.endOffset) instead of \(end.endOffset), and it votes for no controller that "
-                + "lacks those records. \(wayOut)this controller while it is stopped: then it votes by "
-                + "what is left"
+                "\(voters.majority) of \(voters.count) voters are needed, and these do not respond: "
+                + "\(silent.listed). Start them, or check the network; `millrace quorum status` shows "
+                + "their addresses"
         }
-        let others = raft.votersWithoutPast.map(\.description)
-        let names = others.joined(separator: ", ")
-        if raft.election.past == .unknown {
-            guard raft.hasHeardOfPast else {
-                return
-                    "too few of the other controllers answer. Start them; a new quorum needs a majority"
-            }
+        if raft.election.past == .unknown, pasts.values.contains(true) {
             return
-                "this controller's disk is as formatted, but other controllers have metadata, so that it "
-                + "votes only after it has followed a leader. \(wayOut)this controller while it is "
-                + "stopped: then it votes for a controller that has metadata"
+                "this controller has no record of earlier votes, but other controllers have metadata, so "
+                + "it votes only after it has followed a leader. \(lastResort("this controller"))"
         }
-        guard !others.isEmpty else { return nil }
+        let withoutPast = others.filter { pasts[$0] == false }
+        guard raft.election.past == .known, !withoutPast.isEmpty else { return nil }
         return
-            "the disks of controllers \(names) were formatted anew, and they vote only after they "
-            + "have followed a leader. \(wayOut)each of them while it is stopped: then it votes for a "
-            + "controller that has metadata"
+            "these controllers report no record of earlier votes, so they vote only after they have "
+            + "followed a leader: \(withoutPast.listed). \(lastResort("each of them"))"
     }
 }

@@ -2,8 +2,16 @@ internal import Essentials
 internal import Raft
 
 extension VoterChangeError {
-    /// What a caller is told of it, and whether the reason may be gone in a moment.
-    func meaning(for change: VoterChange) -> (QuorumError, mayPass: Bool) {
+    /// How long a refused change is tried again.
+    enum RetryPolicy {
+        case never
+        /// Until every live replica has had the time to fetch, and every dead one to time out.
+        case briefly
+        case untilDeadline
+    }
+
+    /// What a caller is told of it, and how long the reason may take to pass.
+    func meaning(for change: VoterChange) -> (QuorumError, RetryPolicy) {
         let id =
             switch change {
             case .add(let voter), .update(let voter): voter.id
@@ -12,18 +20,18 @@ extension VoterChangeError {
         let name = "controller \(id)"
         switch self {
         case .notLeader(let leader, let epoch):
-            return (.notLeader(leader, epoch: epoch), false)
+            return (.notLeader(leader, epoch: epoch), .never)
         case .pending(let offset):
             return (
                 .refused(
                     .requestTimedOut,
                     "another change of the voters, at offset \(offset), is not committed yet; try "
-                        + "again later"), true
+                        + "again later"), .untilDeadline
             )
         case .notReady:
             return (
                 .refused(.requestTimedOut, "the new leader is not ready yet; try again later"),
-                true
+                .untilDeadline
             )
         case .alreadyVoter(let voter):
             return (
@@ -31,35 +39,62 @@ extension VoterChangeError {
                     .duplicateVoter,
                     "controller \(voter.id) is a voter already, with directory "
                         + "\(voter.directory?.description ?? "unknown") at \(voter.host):"
-                        + "\(voter.port); remove it first if its disk was replaced"), false
+                        + "\(voter.port); a voter reports a new address by itself when it starts"),
+                .never
             )
         case .notVoter:
             return (
                 .refused(
                     .voterNotFound,
                     "\(name) is no voter, or votes with another directory; see the quorum's status"
-                ), false
+                ), .never
             )
         case .notObserving:
-            return (.notObserving(id), true)
+            return (.notObserving(id), .untilDeadline)
         case .notDurable:
             return (
                 .refused(
                     .invalidVoterKey, "\(name) is a broker; only a controller can be a voter"),
-                false
+                .never
             )
         case .behind(let records):
             return (
                 .refused(
                     .requestTimedOut,
                     "\(name) is still \(records) records behind the leader; try again when it has "
-                        + "caught up"), true
+                        + "caught up"), .untilDeadline
             )
         case .lastVoter:
             return (
                 .refused(
                     .invalidRequest,
-                    "\(name) is the last voter; add another one before it is removed"), false
+                    "\(name) is the last voter; add another one before it is removed"), .never
+            )
+        case .noLiveMajority(let set, let live):
+            let missing = set.ids.filter { !live.contains($0) }
+            return (
+                .refused(
+                    .invalidRequest,
+                    "this change would leave the quorum without a leader: the voters would be "
+                        + "\(set.ids.listed), of which \(set.majority) must be live and caught up, and these "
+                        + "are not: \(missing.listed). Start them, or remove those that are gone for good "
+                        + "first; `millrace quorum replication` shows them. --force skips this check"
+                ), .briefly
+            )
+        case .replacedVoterIsLive(let voter):
+            return (
+                .refused(
+                    .duplicateVoter,
+                    "\(name) is a voter already, and still runs with directory "
+                        + "\(voter.directory?.description ?? "unknown") at \(voter.host):\(voter.port); "
+                        + "stop that process before another directory replaces it"), .briefly
+            )
+        case .ambiguousDirectory(let directories):
+            return (
+                .refused(
+                    .invalidVoterKey,
+                    "several directories follow the metadata log as node \(id): \(directories.listed); "
+                        + "name one of them, as in ID@HOST:PORT/DIRECTORY-ID"), .briefly
             )
         }
     }
@@ -72,4 +107,9 @@ extension QuorumError {
             "no controller \(id) with this directory follows the metadata log; start it, with this "
                 + "cluster's bootstrap servers, and try again")
     }
+}
+
+extension Array where Element: CustomStringConvertible {
+    /// The elements, comma-separated.
+    var listed: String { map(\.description).joined(separator: ", ") }
 }

@@ -113,6 +113,9 @@ extension KafkaAdmin {
         request.resourceType = resource.wireType
         request.resourceName = resource.name
         request.changes = changes
+        // Kafka accepts a min.insync.replicas above the ISR, and its protocol has no way to force it. No record
+        // is lost by it, and the change can be undone.
+        request.force = true
         request.validateOnly = validateOnly
         let _: WireAlterConfigsResponse = try await ask("Admin/AlterConfigs", request, for: caller)
     }

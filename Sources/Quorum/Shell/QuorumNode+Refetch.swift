@@ -1,0 +1,196 @@
+internal import Configuration
+internal import Essentials
+internal import Logging
+internal import NIOCore
+internal import Raft
+internal import Storage
+
+/// A controller whose metadata log or snapshot is corrupt, while it waits for a leader to refetch from.
+struct CorruptLog {
+    let error: QuorumError
+    /// The participation in which the corruption was found; `nil` if it was found at the start.
+    var previous: Participation?
+    let since: MonotonicTime
+    /// Whether anything shows that the cluster has another controller.
+    var hasPeers: Bool
+    /// The controller that was last named as the leader.
+    var leader: NodeID?
+
+    var problem: String {
+        "it does not vote until the other controllers have a leader (`millrace quorum status` shows which "
+            + "of them to start), because \(error)"
+    }
+}
+
+/// Replacing a corrupt metadata log with the leader's (R27).
+///
+/// The controller leaves the quorum and changes nothing on its disk until another controller responds as the leader
+/// of an epoch that is not older than its own. It then quarantines the log and starts again with an empty one.
+///
+/// Why this is safe. Raft relies on two things that a voter remembers:
+///
+/// 1. *Its epoch and vote.* They are in `quorum-state`, which is kept. So the voter never votes twice in an epoch,
+///    and never follows a leader older than one that it has acknowledged records to.
+/// 2. *The records that it acknowledged*, because it must refuse a candidate that lacks them. A corrupt log does not
+///    tell where it ended, but no record in it is of a later epoch than the voter's own, E. Before the log is
+///    touched, the end (E, maximum offset) is therefore made durable as the acknowledged end. `RaftNode.mayElect`
+///    then grants a vote, its own included, only to a log that ends in an epoch after E. The intact log would have
+///    granted each of these votes too. A crash at any later point finds the same bound.
+///
+/// The bound is lifted when the new log durably holds everything below a high watermark that a leader sent in
+/// response to a fetch of the new log. That leader's epoch is at least E, and it exposes a high watermark only
+/// after a commit in its own epoch, so the offset covers all that earlier leaders committed. It also covers what
+/// this leader committed with the lost acknowledgements, because the fetch replaced them before the response was
+/// made. The bound is also lifted when the new log reaches a later epoch than E, or diverges from a later leader's.
+/// In both cases it has passed the end of what was committed up to E.
+///
+/// The argument needs no majority of intact disks: if too many are corrupt, no leader is elected and nothing is
+/// quarantined. Like `VoterPast`, it assumes that a fetch of the old log does not reach the leader after a fetch
+/// of the new one, which is sent only after the probe's round trip and several syncs.
+extension QuorumNode {
+    /// How long to wait for a leader before the log is opened again: the fault may have been in the read.
+    private static let reopenInterval = Duration.seconds(10)
+
+    /// Takes no part in the quorum until the log can be refetched.
+    func awaitRefetch(after error: QuorumError) {
+        let hasPeers =
+            options.bootstrapServers.count > 1 || voters.contains { $0.id != options.local }
+        var corrupt = CorruptLog(error: error, since: now, hasPeers: hasPeers, leader: lastLeader)
+        switch phase {
+        case .running(let running):
+            corrupt.previous = running
+            end(running, .corrupt(corrupt))
+        case .away(let absence):
+            corrupt.previous = absence.previous
+            phase = .corrupt(corrupt)
+        case .corrupt(let earlier):
+            corrupt.hasPeers = earlier.hasPeers
+            phase = .corrupt(corrupt)
+        case .created: phase = .corrupt(corrupt)
+        case .stopping, .ended: return
+        }
+        logger.error(
+            "the metadata log is corrupt; this controller does not vote, and waits for a leader to refetch it from",
+            metadata: ["error": "\(error)"])
+        listener?.leaderChanged(nil, epoch: lastKnown.epoch)
+    }
+
+    /// Steps down after a replica has asked this leader for data that is corrupt here.
+    ///
+    /// A leader that the quorum needs stays. It has the state in memory, so its next snapshot is sound.
+    func servedCorruptData(_ error: QuorumError, in running: Participation) {
+        guard isRunning(running) else { return }
+        if running.raft.isDispensable(now: now) { return awaitRefetch(after: error) }
+        running.snapshots.bytesSinceLast = max(
+            running.snapshots.bytesSinceLast, options.snapshotBytes)
+    }
+
+    /// Continues to wait for a leader; called every second.
+    func continueAwaitingRefetch() {
+        guard case .corrupt(let corrupt) = phase else { return }
+        // A leader contacts a silent voter at least once in each fetch timeout.
+        if !corrupt.hasPeers, now - corrupt.since >= options.fetchTimeout * 3 {
+            return giveUp(corrupt.error)
+        }
+        if now - corrupt.since >= Self.reopenInterval, corrupt.previous?.isUsingDisk != true {
+            reopenCorruptLog()
+        }
+        guard case .corrupt = phase else { return }
+        for peer in addresses.bootstrapIDs { probe(peer) }
+        if let leader = corrupt.leader { probe(leader) }
+    }
+
+    /// Asks a controller who leads.
+    private func probe(_ peer: NodeID) {
+        guard peer != options.local, let address = address(of: peer) else { return }
+        // No leader has epoch 0. So a leader responds with `fencedEpoch`, and does not count the fetch.
+        let fetch = FetchRequest(
+            replica: ReplicaKey(id: options.local, directory: options.directory), epoch: 0,
+            fetchOffset: 0, lastFetchedEpoch: .none, highWatermark: nil, maxWait: .zero,
+            isDurable: false)
+        peers.ask(
+            peer, at: address, PeerRequest(.raft(.fetch(fetch)), maxBytes: 1), timeout: .seconds(1)
+        ) { [weak self] result in
+            // A failed probe is repeated a second later.
+            if case .success(let response) = result { self?.handle(.probeAnswered(response)) }
+        }
+    }
+
+    /// Takes a request that arrives while the log is corrupt as a sign of another controller.
+    func noteWhileCorrupt(_ request: PeerRequest) {
+        guard case .corrupt(var corrupt) = phase, case .raft(let content) = request.content else {
+            return
+        }
+        switch content {
+        case .vote, .endQuorumEpoch: corrupt.hasPeers = true
+        case .beginQuorumEpoch(let begin):
+            corrupt.hasPeers = true
+            corrupt.leader = begin.leader
+            if let endpoint = request.leaderEndpoint { addresses.learn(endpoint, of: begin.leader) }
+        case .fetch, .fetchSnapshot: break
+        }
+        phase = .corrupt(corrupt)
+    }
+
+    func probeAnswered(_ response: PeerResponse) {
+        guard case .corrupt(var corrupt) = phase, case .raft(.fetch(let answer)) = response.content
+        else { return }
+        corrupt.hasPeers = true
+        if let leader = answer.leader, leader != options.local {
+            corrupt.leader = leader
+            if let endpoint = response.leaderEndpoint { addresses.learn(endpoint, of: leader) }
+        }
+        phase = .corrupt(corrupt)
+        // Only the leader's own response counts: followers go on naming a leader that has died.
+        guard answer.outcome == .fencedEpoch, corrupt.previous?.isUsingDisk != true else { return }
+        do throws(QuorumError) {
+            let epoch = max(try storedElection().epoch, lastAcknowledgedEnd()?.epoch ?? 0)
+            guard answer.epoch >= epoch else { return }
+            try quarantineLog(acknowledgedThrough: epoch)
+        } catch {
+            return openingFailed(error)
+        }
+        reopenCorruptLog()
+    }
+
+    /// Replaces the log with an empty one, after the bound on this controller's votes is durable.
+    private func quarantineLog(acknowledgedThrough epoch: LeaderEpoch) throws(QuorumError) {
+        guard let directory else { throw .stopped }
+        do throws(FileError) {
+            try AcknowledgedEnd(in: options.directoryPath, fileSystem)
+                .restart(at: EpochEnd(epoch: epoch, endOffset: .max))
+            // The process that created the file may have died before its name was durable.
+            try fileSystem.syncDirectory(options.directoryPath)
+        } catch {
+            throw .storage(.io(error))
+        }
+        do throws(LogError) {
+            try directory.quarantineMetadataLog()
+        } catch {
+            throw .storage(error)
+        }
+        try BootstrapSnapshot.write(
+            to: options.directoryPath, voters: nil, records: [], fileSystem: fileSystem)
+        logger.warning(
+            "the corrupt metadata log was quarantined, and is refetched from the leader; check this disk",
+            metadata: ["path": "\(options.directoryPath)/\(LogDirectory.corruptMetadataFolder)"])
+    }
+
+    private func reopenCorruptLog() {
+        do throws(QuorumError) {
+            try open(backTo: nil)
+        } catch {
+            return openingFailed(error)
+        }
+        step(.timePassed)
+    }
+
+    private func openingFailed(_ error: QuorumError) {
+        switch MetadataLogVerdict(opening: error, storageFacts) {
+        case .comeBack:
+            logger.error("the metadata log can't be replaced yet", metadata: ["error": "\(error)"])
+        case .refetch(let reason): awaitRefetch(after: reason)
+        case .giveUp(let reason): giveUp(reason)
+        }
+    }
+}

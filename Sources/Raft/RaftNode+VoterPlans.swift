@@ -1,0 +1,116 @@
+package import Essentials
+
+/// The changes of the voter set that carry out an operator's request.
+package struct VoterPlan: Hashable, Sendable {
+    /// In order, each committed before the next is planned; empty if nothing is left to do.
+    package var steps: [VoterChange]
+    /// The voters after the last step.
+    package var voters: VoterSet
+}
+
+/// Checks an operator's request against the live quorum (R25, R26).
+///
+/// A voter set is in force as soon as it is appended, and only a majority of that set can commit it or elect
+/// the leader that truncates it. A set whose live voters are no majority therefore cannot be undone: the leader
+/// resigns, and nobody is elected until the missing voters return.
+///
+/// A recent fetch does not prove that a voter is live, because the voter may have been stopped just before the
+/// command. So a voter counts only if it has held the leader's whole log at some time *after the request
+/// arrived*. A live voter proves that within `maxFetchWait`; the caller repeats the check until then. What
+/// remains is a voter that fails between its proof and the commit, which no check can exclude.
+///
+/// These checks only refuse changes. Every step still goes through `changeVoters`, so that R15 holds for forced
+/// changes as well.
+extension RaftNode {
+    /// Returns the steps that `request` needs now, and changes nothing.
+    ///
+    /// - Parameters:
+    ///   - request: a voter to add may leave out its directory, if only one can be meant.
+    ///   - isForced: skips the check for a live majority.
+    ///   - requestedAt: when the request arrived; earlier fetches do not prove that a voter is live.
+    package func plan(
+        _ request: VoterChange, isForced: Bool, requestedAt: MonotonicTime, now: MonotonicTime
+    ) throws(VoterChangeError) -> VoterPlan {
+        let (leading, current) = try changeableVoters(now)
+        func checkMajority(of set: VoterSet) throws(VoterChangeError) {
+            let live = set.voters.filter { isLive($0, leading, since: requestedAt, now) }
+            guard isForced || live.count >= set.majority else {
+                throw .noLiveMajority(of: set, live: live.map(\.id))
+            }
+        }
+        func oneStep(_ change: VoterChange) throws(VoterChangeError) -> VoterPlan {
+            let changed = try voterSet(after: change, now)
+            try checkMajority(of: changed)
+            return VoterPlan(steps: [change], voters: changed)
+        }
+        guard case .add(var voter) = request else { return try oneStep(request) }
+        if voter.directory == nil {
+            voter.directory = try onlyDirectory(of: voter.id, leading, now)
+        }
+        guard let known = current[voter.id] else { return try oneStep(.add(voter)) }
+
+        if known.isSame(as: voter.key) {
+            // The request may be repeated because its response was lost. Success needs a live voter: the
+            // entry may be that of a lost disk, whose replacement has not fetched yet.
+            guard isLive(known, leading, since: requestedAt, now) else { throw .notObserving }
+            guard known == voter else { throw .alreadyVoter(known) }
+            return VoterPlan(steps: [], voters: current)
+        }
+
+        // R26: another directory replaces a voter in two steps. In one step, {A, B, C} and {A, B, C'} would
+        // have the disjoint majorities {A, C} and {B, C'}, and silence does not prove that C is gone. Both
+        // steps are checked before the first is taken.
+        guard known.id != local.id,
+            now > (leading.voters[known.id]?.lastFetch ?? leading.since) + config.fetchTimeout,
+            let without = current.removing(known.id), let replaced = current.replacing(voter)
+        else { throw .replacedVoterIsLive(known) }
+        try checkIsCaughtUp(voter.key, leading, now)
+        try checkMajority(of: without)
+        try checkMajority(of: replaced)
+        return VoterPlan(
+            steps: [.remove(id: known.id, directory: known.directory), .add(voter)],
+            voters: replaced)
+    }
+
+    /// The controllers that fetch from this leader with a voter's node id and another directory (R16), sorted.
+    package func directoryMismatches(now: MonotonicTime) -> [ReplicaKey] {
+        guard case .leader(let leading) = role, let voterSet else { return [] }
+        return leading.observers.filter { key, progress in
+            progress.isDurable && isRecent(progress, now) && voterSet.contains(key.id)
+                && !voterSet.isVoter(key)
+        }.keys.sorted()
+    }
+
+    /// Whether this replica leads, and the other voters are a live, caught-up majority without it.
+    package func isDispensable(now: MonotonicTime) -> Bool {
+        guard case .leader(let leading) = role, let voterSet else { return false }
+        let others = voterSet.voters.count {
+            $0.id != local.id && isLive($0, leading, since: leading.since, now)
+        }
+        return others >= voterSet.majority
+    }
+
+    /// Whether the replica has held the leader's whole log since `start`, and within the fetch timeout.
+    private func isLive(
+        _ voter: Voter, _ leading: Leader, since start: MonotonicTime, _ now: MonotonicTime
+    ) -> Bool {
+        if voter.isSame(as: local) { return true }
+        let isVoter = voterSet?.isVoter(voter.key) ?? false
+        let progress = isVoter ? leading.voters[voter.id] : leading.observers[voter.key]
+        guard let caughtUp = progress?.lastCaughtUp else { return false }
+        return caughtUp >= start && now <= caughtUp + config.fetchTimeout
+    }
+
+    /// The directory that observes under this node id; if none does, that of the voter.
+    private func onlyDirectory(
+        of id: NodeID, _ leading: Leader, _ now: MonotonicTime
+    ) throws(VoterChangeError) -> DirectoryID {
+        let observing = leading.observers.filter { $0.key.id == id && isRecent($0.value, now) }
+            .keys.sorted().compactMap(\.directory)
+        guard observing.count <= 1 else { throw .ambiguousDirectory(observing) }
+        guard let directory = observing.first ?? voterSet?[id]?.directory else {
+            throw .notObserving
+        }
+        return directory
+    }
+}
