@@ -12,6 +12,15 @@ groups:
           description: >-
             Start the node again; the end of its log says why it has stopped. Until then the cluster goes on without it,
             and may not survive the loss of another one: see `millrace cluster health`.
+      - alert: MillraceNodeNotReady
+        expr: millrace_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} runs, but is not ready."
+          description: >-
+            The node's /readyz and `millrace cluster health` give the reason. If other brokers can't reach it, check its
+            advertised.listeners, DNS and firewalls; if a data event loop has stalled, restart it.
       - alert: MillraceNoActiveController
         expr: (sum(millrace_controller_active) or vector(0)) < 1
         for: 30s

@@ -47,9 +47,32 @@ extension Admin {
     ///
     /// Returns when it has begun. Replicas are added first; those that are to go stay until all that are to remain
     /// are in sync. `listTopics` and `describeLogs` show how far it has come.
+    /// With `pin` the cluster leaves the partitions there until `releasePartitions`; otherwise they stay pinned or
+    /// unpinned.
     /// - Returns: what was refused; everything else has begun.
     public func reassignPartitions(
-        _ reassignments: [PartitionReassignment], validateOnly: Bool = false
+        _ reassignments: [PartitionReassignment], pin: Bool = true, validateOnly: Bool = false
+    ) async throws(MillraceError) -> [PartitionRefusal] {
+        try await reassign(reassignments, pinning: pin ? .pin : .keep, validateOnly: validateOnly)
+    }
+
+    /// Lets the cluster move pinned partitions again.
+    ///
+    /// Name only partitions that `listTopics` shows as pinned: a controller of a release without pinning takes the
+    /// request for a cancellation.
+    /// - Returns: what was refused.
+    public func releasePartitions(
+        _ partitions: [TopicPartition]
+    ) async throws(MillraceError) -> [PartitionRefusal] {
+        try await reassign(
+            partitions.map {
+                PartitionReassignment(topic: $0.topic, partition: $0.partition, replicas: [])
+            }, pinning: .release, validateOnly: false)
+    }
+
+    private func reassign(
+        _ reassignments: [PartitionReassignment],
+        pinning: WireAlterPartitionReassignmentsRequest.Pinning, validateOnly: Bool
     ) async throws(MillraceError) -> [PartitionRefusal] {
         var refusals: [PartitionRefusal] = []
         for start in stride(from: 0, to: reassignments.count, by: Self.partitionsPerCall) {
@@ -60,6 +83,7 @@ extension Admin {
                 wire.topic = $0.topic
                 wire.partition = $0.partition
                 wire.replicas = $0.replicas
+                wire.pinning = pinning
                 return wire
             }
             let answer: WireAlterPartitionReassignmentsResponse = try await core.callAny(

@@ -297,7 +297,7 @@ extension PartitionDescription {
             leaderEpoch: partition.leaderEpoch, replicas: partition.replicas, isr: partition.isr,
             eligibleLeaderReplicas: partition.eligibleLeaderReplicas,
             offlineReplicas: partition.offlineReplicas, targetReplicas: partition.targetReplicas,
-            addingReplicas: partition.addingReplicas)
+            addingReplicas: partition.addingReplicas, isPinned: partition.pinned)
     }
 }
 

@@ -23,6 +23,8 @@ public struct PartitionDescription: Sendable, Hashable {
     public var targetReplicas: [Int32] = []
     /// The members of `replicas` that a reassignment is adding.
     public var addingReplicas: [Int32] = []
+    /// Whether an operator has chosen the replicas, so that the cluster does not change them by itself.
+    public var isPinned = false
 
     /// Replicas that should be in sync and are not; those that are being added don't count yet.
     public var laggingReplicas: [Int32] {

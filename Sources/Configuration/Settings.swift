@@ -185,6 +185,17 @@ package struct Settings: Sendable {
         "broker.heartbeat.interval.ms", .milliseconds(10...3_600_000),
         default: .milliseconds(500),
         documentation: "How often a broker tells the active controller that it is alive.")
+    package let brokerStabilization = Setting(
+        cluster: "broker.stabilization.ms", node: "broker.stabilization.ms",
+        .milliseconds(0...3_600_000), default: .seconds(10),
+        documentation:
+            "How long the other brokers must have reached a broker at its advertised address before it is "
+            + "ready, gets its leaderships back, and counts for another broker's /safe-to-stop.")
+    package let brokerStallTimeout = Setting(
+        "broker.stall.timeout.ms", .milliseconds(100...3_600_000), default: .seconds(10),
+        documentation:
+            "A broker is fenced while one of its data event loops has made no progress for this long."
+    )
 
     // MARK: Replication
 
@@ -292,8 +303,8 @@ package struct Settings: Sendable {
         cluster: "auto.balance.enable", node: "auto.balance.enable", .flag, default: true,
         documentation:
             "Whether partitions move to other brokers, without being asked, where some have much more to do or "
-            + "to keep than others; `millrace cluster --balance` tells what happens. It has to be off for "
-            + "partitions to stay where an operator has placed them unevenly."
+            + "to keep than others; `millrace cluster --balance` tells what happens. Partitions that "
+            + "an operator has assigned explicitly are pinned, and do not move."
     )
     package let cordonedLogDirectories = Setting(
         broker: "cordoned.log.dirs",
@@ -531,7 +542,8 @@ package struct Settings: Sendable {
         "offsets.topic.replication.factor", .optional(.integer(1...100)), default: Int?.none,
         "default.replication.factor",
         documentation:
-            "The replicas of each internal topic; read when the topic is first needed.")
+            "The replicas of each internal topic. A topic that has fewer gets more as brokers join; the "
+            + "highest value among the brokers counts.")
     package let offsetsTopicSegmentBytes = Setting(
         "offsets.topic.segment.bytes", .bytes(1024...Int64(Int32.max)), default: 100 << 20,
         documentation:

@@ -7,6 +7,9 @@ package import Essentials
 /// of which brings two brokers closer together: a replica goes to another broker, or another replica of a partition
 /// becomes its preferred leader, which copies nothing. The most burdened broker comes first.
 ///
+/// Beside the brokers' totals, each topic's replicas and leaders are evened out by count. That does not depend on
+/// traffic, so a new broker gets its share of every topic, also of one that is idle now.
+///
 /// A step counts only if it leaves its source with more than its destination, by a margin. So the sum of the squares of
 /// all burdens falls with every step, it comes to an end, and what was done is not undone because the load varies
 /// somewhat. Replicas never crowd into a rack, and nothing is copied to a disk that is nearly full.
@@ -27,11 +30,13 @@ package struct Balancer: Sendable {
         case leaders
 
         /// Differences are judged against the mean, or against this where the mean is less: they cost nothing there.
+        ///
+        /// The floor of `served` is only the noise, because to move a leader copies nothing.
         fileprivate var floor: Double {
             switch self {
             case .size: Double(1 << 30)
             case .written: Double(4 << 20)
-            case .served: Double(8 << 20)
+            case .served: Double(4 << 10)
             case .requests: 4_000
             case .replicas, .leaders: 10
             }
@@ -60,6 +65,8 @@ package struct Balancer: Sendable {
         case fullDisk(NodeID)
         /// A broker has more or less of something than the mean: 0.5 is half as much again.
         case uneven(NodeID, Measure, by: Double)
+        /// The `replicas` or the `leaders` of a topic are spread unevenly by count.
+        case unevenTopic(String, Measure)
     }
 
     package struct Plan: Equatable, Sendable {
@@ -90,6 +97,9 @@ package struct Balancer: Sendable {
     /// One number for each measure.
     fileprivate typealias Burden = SIMD8<Double>
 
+    /// The replicas of one topic, and its preferred leaders.
+    fileprivate typealias TopicCounts = SIMD2<Double>
+
     fileprivate struct Broker {
         var id: NodeID
         var rack: Int
@@ -103,7 +113,7 @@ package struct Balancer: Sendable {
         var excess: Double
         /// Indices of the partitions that have a replica there.
         var partitions: [Int] = []
-        var byTopic: [Int: Int] = [:]
+        var byTopic: [TopicCounts] = []
     }
 
     fileprivate struct Partition {
@@ -131,6 +141,11 @@ package struct Balancer: Sendable {
     /// A broker whose disks are fuller than this gives replicas away, until they are at `fullDisk`.
     fileprivate static let overfullDisk = 0.9
 
+    /// Leaders by count weigh little, so that measured traffic decides where there is some.
+    private static let topicWeights = TopicCounts(1, 0.25)
+    /// Traffic is no reason to copy a partition that is larger than what it serves in this many seconds.
+    private static let paybackTime = 30.0 * 86_400
+
     private let original: [ReassignmentPlanner.Partition]
     private var brokers: [Broker]
     private var partitions: [Partition] = []
@@ -138,6 +153,7 @@ package struct Balancer: Sendable {
     /// Turns burdens into shares of their means.
     private var scale = Burden.zero
     private var mean = Burden.zero
+    private var topicMeans: [TopicCounts] = []
     private let weights = Self.burden(\.weight)
     private let margins = Self.burden(\.margin)
 
@@ -158,6 +174,8 @@ package struct Balancer: Sendable {
         participants = self.brokers.indices.filter { [brokers = self.brokers] in
             brokers[$0].takesPart
         }
+        let noCounts = Array(repeating: TopicCounts.zero, count: Set(original.map(\.topic)).count)
+        for broker in self.brokers.indices { self.brokers[broker].byTopic = noCounts }
         var topic = 0
         for (index, partition) in original.enumerated() {
             if index > 0, partition.topic != original[index - 1].topic { topic += 1 }
@@ -175,6 +193,10 @@ package struct Balancer: Sendable {
         participants = participants.filter { !isFullOfOtherThings($0) }
         for broker in participants { mean += self.brokers[broker].burden }
         mean /= Double(max(1, participants.count))
+        topicMeans = noCounts.indices.map { [brokers = self.brokers, participants] topic in
+            participants.reduce(TopicCounts.zero) { $0 + brokers[$1].byTopic[topic] }
+                / Double(max(1, participants.count))
+        }
         let floors = Self.burden(\.floor)
         for measure in Measure.allCases {
             let index = measure.rawValue
@@ -196,8 +218,13 @@ package struct Balancer: Sendable {
 
     private mutating func add(_ partition: Int, to broker: Int, isFirst: Bool) {
         brokers[broker].burden += partitions[partition].kept
-        if isFirst { brokers[broker].burden += partitions[partition].led }
-        brokers[broker].byTopic[partitions[partition].topic, default: 0] += 1
+        brokers[broker].byTopic[partitions[partition].topic].x += 1
+        if isFirst { addLeader(of: partition, to: broker, sign: 1) }
+    }
+
+    private mutating func addLeader(of partition: Int, to broker: Int, sign: Double) {
+        brokers[broker].burden += partitions[partition].led * sign
+        brokers[broker].byTopic[partitions[partition].topic].y += sign
     }
 
     // MARK: Planning
@@ -246,7 +273,26 @@ package struct Balancer: Sendable {
                 worst = .uneven(brokers[index].id, measure, by: share)
             }
         }
-        return worst
+        // Counts do not fluctuate as traffic does, so they are held closer to the mean.
+        return worst ?? unevenTopic(over: threshold / 2)
+    }
+
+    /// The first topic with a movable partition of which a broker has too much or too little, by at least one.
+    private func unevenTopic(over threshold: Double) -> Reason? {
+        var checked: Int?
+        for (index, partition) in partitions.enumerated()
+        where partition.mayMove && partition.topic != checked {
+            checked = partition.topic
+            for (lane, measure) in [Measure.replicas, .leaders].enumerated() {
+                let mean = topicMeans[partition.topic][lane]
+                let isUneven = participants.contains { broker in
+                    let difference = abs(brokers[broker].byTopic[partition.topic][lane] - mean)
+                    return difference > 1 - 1e-9 && difference > mean * threshold + 1e-9
+                }
+                if isUneven { return .unevenTopic(original[index].topic, measure) }
+            }
+        }
+        return nil
     }
 
     /// The first step that is worth it, from the most burdened broker to the least burdened.
@@ -282,21 +328,24 @@ package struct Balancer: Sendable {
                 carried = partitions[index].led
             }
             let share = carried * scale
-            var worth = (share * (gap - share) * weights).sum()
+            var gains = share * (gap - share) * weights
+            let served = Measure.served.rawValue
+            if isCopy, partitions[index].size > carried[served] * Self.paybackTime {
+                gains[served] = min(0, gains[served])
+            }
+            let topic = partitions[index].topic
+            let counts = TopicCounts(isCopy ? 1 : 0, isFirst ? 1 : 0)
+            let topicGap: TopicCounts =
+                brokers[source].byTopic[topic] - brokers[destination].byTopic[topic] - 1
+            let topicScale = Self.topicWeights / pointwiseMax(topicMeans[topic], .one)
+            var worth = gains.sum() + (counts * topicGap * topicScale).sum()
             if isCopy, excess > 0 {
                 // More than anything else can be worth.
                 worth += 100 * min(partitions[index].size, excess) * scale[Measure.size.rawValue]
             }
             guard worth > 1e-9 else { continue }
             var rank = worth
-            if isCopy {
-                // Of equals the one whose topic is spread better then.
-                let topic = partitions[index].topic
-                let crowd =
-                    (brokers[source].byTopic[topic] ?? 0)
-                    - (brokers[destination].byTopic[topic] ?? 0)
-                rank += 0.02 * scale[Measure.replicas.rawValue] * Double(min(max(crowd, -5), 5))
-            } else if InternalTopics.contains(original[index].topic) {
+            if !isCopy, InternalTopics.contains(original[index].topic) {
                 // All members of its groups would have to find their new coordinator, so other leaders move first.
                 rank /= 2
             }
@@ -331,16 +380,16 @@ package struct Balancer: Sendable {
             brokers[source].partitions.removeAll { $0 == index }
             brokers[destination].partitions.append(index)
             brokers[source].burden -= partitions[index].kept
-            brokers[source].byTopic[partitions[index].topic, default: 0] -= 1
+            brokers[source].byTopic[partitions[index].topic].x -= 1
             brokers[source].excess = max(0, brokers[source].excess - partitions[index].size)
             brokers[destination].room -= partitions[index].size
             add(index, to: destination, isFirst: place == 0)
         } else {
             guard let other = partitions[index].replicas.firstIndex(of: destination) else { return }
             partitions[index].replicas.swapAt(place, other)
-            brokers[destination].burden += partitions[index].led
+            addLeader(of: index, to: destination, sign: 1)
         }
-        if place == 0 { brokers[source].burden -= partitions[index].led }
+        if place == 0 { addLeader(of: index, to: source, sign: -1) }
     }
 }
 

@@ -74,6 +74,8 @@ package struct HeartbeatRequest: Equatable, Sendable {
     package var appliedOffset: Offset
     package var wantsFence: Bool
     package var wantsShutdown: Bool
+    /// `nil` from a release that does not probe its peers.
+    package var report: BrokerReport?
 
     package init(
         broker: NodeID, epoch: BrokerEpoch, appliedOffset: Offset, wantsFence: Bool = false,
@@ -92,6 +94,8 @@ package struct HeartbeatReply: Equatable, Sendable {
     /// It has applied its own registration.
     package var isCaughtUp: Bool
     package var shouldShutDown: Bool
+    /// `nil` if the request had no report, or from a release that does not track readiness.
+    package var readiness: ReadinessReport?
 
     package init(isFenced: Bool, isCaughtUp: Bool, shouldShutDown: Bool = false) {
         self.isFenced = isFenced
@@ -113,7 +117,7 @@ extension ControllerState {
         _ request: RegistrationRequest, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<RegistrationReply> {
         try check(request)
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
         let known = image.brokers[request.broker]
         if let known, known.incarnation == request.incarnation {
             touch(known.id, epoch: known.epoch, now: now)
@@ -278,7 +282,7 @@ extension ControllerState {
         let applied = max(request.appliedOffset, sessions[broker.id]?.appliedOffset ?? 0)
         sessions[broker.id]?.appliedOffset = applied
 
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
         var reply = HeartbeatReply(
             isFenced: broker.fenced, isCaughtUp: applied.rawValue > broker.epoch.rawValue)
         if request.wantsShutdown {
@@ -292,6 +296,13 @@ extension ControllerState {
                 .brokerChange(BrokerChange(id: broker.id, epoch: broker.epoch, fenced: false)))
             draft.settlePartitions(on: broker.id)
             reply.isFenced = false
+        }
+        readiness.update(
+            broker, report: request.report, image: draft.image,
+            stabilization: image.settings(of: .clusterDefault, node: options.node)
+                .brokerStabilization, sessionTimeout: options.node.brokerSessionTimeout, now: now)
+        if request.report != nil {
+            reply.readiness = readiness.report(for: broker.id, in: draft.image)
         }
         return draft.result(reply)
     }
@@ -365,6 +376,7 @@ extension ControllerState {
                 .config(ConfigChange(resource: .broker(id), name: name, value: nil)))
         }
         sessions[id] = nil
+        readiness.forget(id)
         return draft.result(())
     }
 }

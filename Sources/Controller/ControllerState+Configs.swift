@@ -57,7 +57,7 @@ extension ControllerState {
         return draft.result(())
     }
 
-    /// Refuses a decision of `alterConfigs` that takes a partition below `min.insync.replicas` (C16).
+    /// Refuses a decision of `alterConfigs` that takes a partition below `min.insync.replicas` (C19).
     ///
     /// Such a partition accepts `acks=all` writes now, and would reject them afterwards.
     package func checkPartitionsStayWritable(after result: ControllerResult<Void>) throws(Failure) {

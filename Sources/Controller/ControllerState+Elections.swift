@@ -62,24 +62,48 @@ extension ControllerState {
         return electPreferred(limit: limit, percentage: settings.leaderImbalancePercentage)
     }
 
-    /// Lets preferred replicas that are in sync lead again, at most `limit` of them.
+    /// Moves leaderships from brokers that their peers can't reach to ready replicas, at most `limit` of them (C16).
+    package func replaceUnreachableLeaders(limit: Int) -> ControllerResult<Int> {
+        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
+        draft.reason = .leaderUnreachable
+        func mayLead(_ broker: NodeID) -> Bool { readiness.mayLead(broker, in: image) }
+        var count = 0
+        for broker in image.activeBrokers.map(\.id) where readiness.isUnreachable(broker) {
+            let led = image.partitions(on: broker).filter { image.partition($0)?.leader == broker }
+            for id in led.sorted() where count < limit {
+                guard let state = image.partition(id) else { continue }
+                let hasEligibleSuccessor = state.eligibleLeaderReplicas.contains {
+                    mayLead($0) && !state.offlineReplicas.contains($0)
+                        && !state.unprovenReplicas.contains($0)
+                }
+                if state.isr.contains(where: mayLead) {
+                    draft.settle(id) { $0.replacesLeader = true }
+                } else if hasEligibleSuccessor {
+                    // The followers could not fetch and have left the ISR. Nothing was committed since, so the ELR
+                    // has everything (C9), as it does when the leader is fenced.
+                    draft.settle(id) { $0.proposedISR = [] }
+                } else {
+                    continue
+                }
+                count += 1
+            }
+        }
+        return draft.result(count)
+    }
+
+    /// Lets preferred replicas that are in sync and ready lead again, at most `limit` of them.
     ///
     /// - Parameter percentage: how much of its leaderships a broker may lack without getting them back.
     package func electPreferred(limit: Int, percentage: Int64 = 0) -> ControllerResult<Int> {
         var draft = MetadataDraft(image: image, options: options)
         draft.reason = .preferred
         let entitled = percentage > 0 ? brokersLacking(moreThan: percentage) : nil
-        var count = 0
-        let candidates =
-            entitled == nil ? image.displaced.smallest(limit) : image.displaced.sorted()
-        for id in candidates where count < limit {
-            guard let preferred = image.partition(id)?.preferredLeader, image.isActive(preferred),
-                entitled?.contains(preferred) ?? true
-            else { continue }
-            draft.settle(id) { $0.prefersFirstReplica = true }
-            count += 1
-        }
-        return draft.result(count)
+        let candidates = image.displaced.filter { id in
+            guard let preferred = image.partition(id)?.preferredLeader else { return false }
+            return readiness.mayLead(preferred, in: image) && entitled?.contains(preferred) ?? true
+        }.smallest(limit)
+        for id in candidates { draft.settle(id) { $0.prefersFirstReplica = true } }
+        return draft.result(candidates.count)
     }
 
     /// Brokers of whose leaderships others have more than this share.
@@ -157,6 +181,11 @@ extension ControllerState {
             throw Failure(
                 .preferredLeaderNotAvailable,
                 "broker \(preferred), its preferred leader, is not in sync; try again when it is")
+        }
+        guard readiness.mayLead(preferred, in: image) else {
+            throw Failure(
+                .preferredLeaderNotAvailable,
+                "its preferred leader is not ready: \(readiness.reason(preferred, in: image))")
         }
         draft.settle(id) { $0.prefersFirstReplica = true }
     }

@@ -53,11 +53,10 @@ extension ControllerState {
         }
         var draft = MetadataDraft(image: image, options: options)
         for (index, replicas) in try assignments(of: growth, topic).enumerated() {
-            let isr = replicas.filter(image.isActive)
             draft.append(
                 .partition(
                     TopicPartition(topic: topic.id, partition: Int32(count + index)),
-                    PartitionState(replicas: replicas, isr: isr, leader: isr.first)))
+                    newPartition(on: replicas, isExplicit: !growth.assignments.isEmpty)))
         }
         guard draft.fits else {
             throw Failure(

@@ -63,7 +63,7 @@ extension ControllerState {
                 .staleBrokerEpoch,
                 "broker \(request.broker) is not registered with epoch \(request.epoch)")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
         // Each change stands for itself.
         draft.maySplit = true
         // What else follows from another ISR is the end of a reassignment.

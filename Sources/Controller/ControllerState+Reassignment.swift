@@ -5,12 +5,24 @@ internal import Metadata
 
 /// The wish that a partition has other replicas.
 package struct ReassignmentRequest: Equatable, Sendable {
+    /// What the request does to `PartitionState.isPinned` (C18).
+    package enum Pinning: Equatable, Sendable {
+        /// The replicas are an operator's choice.
+        case pin
+        /// The replicas were computed.
+        case keep
+        /// Unpins the partition, and changes nothing else.
+        case release
+    }
+
     package var partition: ElectionRequest.Partition
     /// Those that it is to have in the end, the preferred leader first; empty to have those back that it had before
     /// the reassignment that is under way.
     package var replicas: [NodeID]
+    package var pinning: Pinning
 
-    package init(topic: String, partition: Int32, replicas: [NodeID]) {
+    package init(topic: String, partition: Int32, replicas: [NodeID], pinning: Pinning = .pin) {
+        self.pinning = pinning
         self.partition = .init(topic: topic, partition: partition)
         self.replicas = replicas
     }
@@ -43,7 +55,7 @@ extension ControllerState {
                 .invalidRequest,
                 "\(Settings.maxPartitions) partitions are reassigned by one call at most")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
         draft.maySplit = true
         draft.reason = .reassigned
         var outcomes: [ReassignmentOutcome] = []
@@ -53,9 +65,11 @@ extension ControllerState {
                 let id = try image.id(of: wish.partition)
                 guard let state = draft.image.partition(id) else { continue }
                 try check(wish, state, in: draft.image)
-                draft.settle(id) {
-                    $0.newTarget = wish.replicas.isEmpty ? state.settledReplicas : wish.replicas
-                    $0.isBalancing = isBalancing
+                draft.settle(id) { update in
+                    update.isPinned = isPinned(after: wish, state)
+                    guard wish.pinning != .release else { return }
+                    update.newTarget = wish.replicas.isEmpty ? state.settledReplicas : wish.replicas
+                    update.isBalancing = isBalancing
                 }
             } catch {
                 outcome.refusal = error
@@ -65,9 +79,25 @@ extension ControllerState {
         return draft.result(outcomes)
     }
 
+    /// `nil` if the request does not change whether the partition is pinned.
+    private func isPinned(after wish: ReassignmentRequest, _ state: PartitionState) -> Bool? {
+        guard image.featureLevel >= MetadataFeatures.pinnedPartitions else { return nil }
+        if wish.pinning == .release { return false }
+        guard !wish.replicas.isEmpty else { return nil }
+        // Otherwise `growInternalTopics` would add the replicas again at once.
+        let shrinksInternalTopic =
+            InternalTopics.contains(wish.partition.topic)
+            && wish.replicas.count < state.finalReplicas.count
+        return wish.pinning == .pin || shrinksInternalTopic ? true : nil
+    }
+
     private func check(
         _ wish: ReassignmentRequest, _ state: PartitionState, in image: MetadataImage
     ) throws(Failure) {
+        if wish.pinning == .release {
+            guard !wish.replicas.isEmpty else { return }
+            throw Failure(.invalidRequest, "a release changes no replicas; give none")
+        }
         let settled = state.settledReplicas
         guard !wish.replicas.isEmpty else {
             guard state.isBeingReassigned else {

@@ -81,7 +81,7 @@ extension ControllerState {
                 .invalidRequest,
                 "a report is about \(Settings.maxPartitions) replicas at most")
         }
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
         // Each replica stands for itself.
         draft.maySplit = true
         var reply = ReplicaReportReply()

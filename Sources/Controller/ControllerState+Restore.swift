@@ -81,7 +81,8 @@ private struct RestoredPartition {
 extension ControllerState {
     /// Makes a topic again, or its partitions' leader epochs, from what brokers say that they have.
     ///
-    /// Nothing tells which configs it had: none of its records are removed until somebody sets them.
+    /// Nothing tells which configs it had: none of its records are removed until somebody sets them. An internal topic
+    /// gets the configs that it is created with (C17).
     package mutating func restoreTopic(
         _ topic: LostTopic
     ) throws(Failure) -> ControllerResult<RestoredTopic> {
@@ -103,10 +104,16 @@ extension ControllerState {
         }
         var draft = MetadataDraft(image: image, options: options)
         draft.append(.topic(id: topic.id, name: topic.name))
-        for (name, value) in [
-            (Settings.all.cleanupPolicy.name, "delete"), (Settings.all.retentionBytes.name, "-1"),
-            (Settings.all.retention.name, "-1"),
-        ] {
+        var configs = [
+            Settings.all.cleanupPolicy.name: "delete", Settings.all.retentionBytes.name: "-1",
+            Settings.all.retention.name: "-1",
+        ]
+        if InternalTopics.contains(topic.name) {
+            let minimum = Settings.all.minInSyncReplicas
+            configs = internalTopicConfigs
+            configs[minimum.name] = minimum.write(options.node.minInSyncReplicas)
+        }
+        for (name, value) in configs.sorted(by: { $0.key < $1.key }) {
             draft.append(
                 .config(
                     ConfigChange(resource: .topic(topic.name), name: name, value: value)))

@@ -76,11 +76,10 @@ extension ControllerState {
                 .config(ConfigChange(resource: .topic(topic.name), name: name, value: value)))
         }
         for (number, replicas) in assignments.enumerated() {
-            let isr = replicas.filter(image.isActive)
             draft.append(
                 .partition(
                     TopicPartition(topic: id, partition: Int32(number)),
-                    PartitionState(replicas: replicas, isr: isr, leader: isr.first)))
+                    newPartition(on: replicas, isExplicit: !topic.assignments.isEmpty)))
         }
         guard draft.fits else {
             throw Failure(
@@ -92,6 +91,15 @@ extension ControllerState {
             CreatedTopic(
                 id: id, name: topic.name, partitions: assignments.count,
                 replicationFactor: assignments.first?.count ?? 0))
+    }
+
+    /// - Parameter isExplicit: whether an operator has chosen the replicas, which pins the partition (C18).
+    func newPartition(on replicas: [NodeID], isExplicit: Bool) -> PartitionState {
+        let isr = replicas.filter(image.isActive)
+        var state = PartitionState(
+            replicas: replicas, isr: isr, leader: readiness.firstLeader(of: isr))
+        state.isPinned = isExplicit && image.featureLevel >= MetadataFeatures.pinnedPartitions
+        return state
     }
 
     /// Deletes a topic and its configs.

@@ -29,6 +29,7 @@ package struct ControllerState: Sendable {
     /// The committed image plus everything proposed since.
     package private(set) var image: MetadataImage
     var sessions: [NodeID: Session] = [:]
+    var readiness = BrokerReadiness()
     var flushPolicyChanges = FlushPolicyChanges()
     var logComparisons = LogComparisons()
     /// When leaderships were last given back to preferred replicas.
@@ -117,7 +118,7 @@ package struct ControllerState: Sendable {
     }
 
     private func fence(_ broker: BrokerRegistration) -> ControllerResult<NodeID> {
-        var draft = MetadataDraft(image: image, options: options)
+        var draft = MetadataDraft(image: image, options: options, readiness: readiness)
         draft.fence(broker)
         return draft.result(broker.id)
     }

@@ -25,6 +25,8 @@ package struct LoadBalance: Sendable {
     var finding = "The load has not been looked at yet."
     /// Why partitions are on their way, as the end of a sentence.
     var cause = ""
+    /// Until when partitions stay where they were moved because of traffic, which comes in bursts at low rates.
+    var heldUntil: [TopicPartition: MonotonicTime] = [:]
 
     /// - Parameter image: says what an earlier controller has begun.
     init(image: MetadataImage, now: MonotonicTime) {
@@ -55,6 +57,10 @@ package struct LoadBalance: Sendable {
 package struct BalanceProblem: Sendable {
     let image: MetadataImage
     let load: ClusterLoad
+    /// Active brokers that get nothing, because they are not ready.
+    var unready: Set<NodeID> = []
+    /// Partitions that stay where they are for now.
+    var held: Set<TopicPartition> = []
 
     package init(image: MetadataImage, load: ClusterLoad) {
         self.image = image
@@ -75,11 +81,12 @@ package struct BalanceProblem: Sendable {
         return try ReassignmentPlanner(brokers: brokers, partitions: partitions).drain(drained)
     }
 
-    private var brokers: [ReassignmentPlanner.Broker] {
+    var brokers: [ReassignmentPlanner.Broker] {
         image.brokers.values.map { broker in
             ReassignmentPlanner.Broker(
                 id: broker.id, rack: broker.rack,
-                takesReplicas: broker.isActive && !image.isCordoned(broker.id),
+                takesReplicas: broker.isActive && !image.isCordoned(broker.id)
+                    && !unready.contains(broker.id),
                 disks: load.disks(of: broker.id))
         }
     }
@@ -93,13 +100,16 @@ package struct BalanceProblem: Sendable {
                     ReassignmentPlanner.Partition(
                         topic: topic.name, number: id.partition, replicas: state.finalReplicas,
                         load: load.load(of: id),
-                        // What is not in sync has other worries.
-                        mayMove: !state.isBeingReassigned && state.isr.count == state.replicas.count
-                    ))
+                        mayMove: state.isMovable && !held.contains(id)))
             }
         }
         return partitions
     }
+}
+
+extension PartitionState {
+    /// Whether the controller may reassign the partition by itself: it is unpinned, and all its replicas are in sync.
+    var isMovable: Bool { !isPinned && !isBeingReassigned && isr.count == replicas.count }
 }
 
 extension ControllerState {
@@ -111,6 +121,8 @@ extension ControllerState {
     private static let patience = Duration.seconds(120)
     /// How long nothing begins after moves were ended before they were done.
     private static let rest = Duration.seconds(600)
+    /// How long a partition stays where it was moved because of traffic.
+    private static let holdTime = Duration.seconds(300)
 
     // MARK: What brokers tell
 
@@ -144,8 +156,16 @@ extension ControllerState {
         if image.reassigned.contains(where: { balance.begun[$0] == nil && !waitsInVain($0) }) {
             restAfterOperator(now: now)
         }
-        guard obstacle(now: now) == nil else { return nil }
-        return BalanceProblem(image: image, load: balance.load)
+        balance.heldUntil = balance.heldUntil.filter { $0.value > now }
+        return obstacle(now: now) == nil ? balanceSnapshot : nil
+    }
+
+    var balanceSnapshot: BalanceProblem {
+        var problem = BalanceProblem(image: image, load: balance.load)
+        problem.unready = Set(
+            image.activeBrokers.map(\.id).filter { !readiness.mayLead($0, in: image) })
+        problem.held = Set(balance.heldUntil.keys)
+        return problem
     }
 
     /// Begins what was worked out for a `balanceProblem`, as far as the partitions are as they were then.
@@ -162,11 +182,29 @@ extension ControllerState {
         let moves = plan.moves.filter { move in
             guard let topic = image.topicIDs[move.topic] else { return false }
             let id = TopicPartition(topic: topic, partition: move.partition)
-            return image.partition(id)?.replicas == move.from
+            // An operator may have pinned it while the plan was computed.
+            return image.partition(id).map { $0.replicas == move.from && !$0.isPinned } ?? false
         }
+        if case .uneven(_, .served, _) = plan.reason {
+            for move in moves {
+                guard let topic = image.topicIDs[move.topic] else { continue }
+                balance.heldUntil[TopicPartition(topic: topic, partition: move.partition)] =
+                    now + Self.holdTime
+            }
+        }
+        return try start(moves)
+    }
+
+    /// Begins reassignments that no operator has asked for.
+    ///
+    /// - Returns: what has begun.
+    mutating func start(
+        _ moves: [Balancer.Move]
+    ) throws(Failure) -> ControllerResult<[Balancer.Move]> {
         let result = try reassign(
             moves.map {
-                ReassignmentRequest(topic: $0.topic, partition: $0.partition, replicas: $0.to)
+                ReassignmentRequest(
+                    topic: $0.topic, partition: $0.partition, replicas: $0.to, pinning: .keep)
             }, isBalancing: true)
         var begun: [Balancer.Move] = []
         for (move, outcome) in zip(moves, result.reply) where outcome.refusal == nil {
@@ -188,7 +226,7 @@ extension ControllerState {
             return nil
         }
         let stuck = balance.begun.keys.sorted().filter { id in
-            guard let state = image.partition(id) else { return false }
+            guard let state = image.partition(id), state.isBalancing else { return false }
             return state.addingReplicas.contains {
                 !image.isActive($0) || state.offlineReplicas.contains($0) || isFull($0)
             }
@@ -211,8 +249,9 @@ extension ControllerState {
         balance.rest(until: now + Self.rest, as: "moves were ended before they were done")
     }
 
-    /// Leaves partitions for a while where an operator wants them.
+    /// Leaves partitions for a while where an operator wants them, at metadata levels that can't pin them.
     package mutating func restAfterOperator(now: MonotonicTime) {
+        guard image.featureLevel < MetadataFeatures.pinnedPartitions else { return }
         balance.rest(until: now + Self.rest, as: "an operator may have moved partitions")
     }
 
@@ -226,7 +265,7 @@ extension ControllerState {
             }
     }
 
-    private func isFull(_ broker: NodeID) -> Bool {
+    func isFull(_ broker: NodeID) -> Bool {
         let disks = balance.load.disks(of: broker)
         return !disks.isEmpty && disks.allSatisfy { $0.free < $0.total / 20 }
     }
@@ -275,6 +314,10 @@ extension ControllerState {
             return "Nothing moves before brokers have neither come nor gone for "
                 + "\(Self.steadyTime.milliseconds / 1_000) seconds."
         }
+        let unready = brokers.first {
+            $0.isActive && !readiness.mayLead($0.id, in: image) && image.replicaCount(of: $0.id) > 0
+        }
+        if let unready { return "Nothing moves before broker \(unready.id) is ready." }
         let silent = brokers.first { broker in
             guard broker.isActive else { return false }
             let heardAt = balance.load.heardAt(broker.id, epoch: broker.epoch)
@@ -303,6 +346,9 @@ extension Balancer.Reason: CustomStringConvertible {
             let percent = Int(min(abs(share) * 100, 1_000_000).rounded())
             return "broker \(broker) has \(percent) % \(share < 0 ? "fewer" : "more") "
                 + "\(measure.words) than the average"
+        case .unevenTopic(let topic, let measure):
+            return
+                "the \(measure == .leaders ? "leaders" : "replicas") of topic \(topic) are spread unevenly"
         }
     }
 }

@@ -19,10 +19,16 @@ struct MetadataDraft {
     var leaving: NodeID?
 
     private let options: ControllerOptions
+    private let readiness: BrokerReadiness
     /// Bytes of the last batch, at most.
     private var batchBytes = 0
 
-    init(image: MetadataImage, options: ControllerOptions) {
+    /// - Parameter readiness: orders the candidates of elections; without it the order of the replicas decides alone.
+    init(
+        image: MetadataImage, options: ControllerOptions,
+        readiness: BrokerReadiness = BrokerReadiness()
+    ) {
+        self.readiness = readiness
         self.image = image
         self.options = options
     }
@@ -76,7 +82,8 @@ struct MetadataDraft {
         update.recordsOfflineReplicas = image.featureLevel >= MetadataFeatures.offlineReplicas
         adjust(&update)
         guard
-            let result = update.change(isActive: { $0 != leaving && image.isActive($0) })
+            let result = update.change(
+                readiness: readiness, isActive: { $0 != leaving && image.isActive($0) })
         else { return }
         var change = result.change
         let kind = result.election

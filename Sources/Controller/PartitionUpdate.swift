@@ -7,9 +7,10 @@ internal import Metadata
 ///   `min.insync.replicas` becomes an eligible leader replica: nothing can be committed below that
 ///   size, so it holds all that ever was.
 /// - The ELR is empty again as soon as the ISR has that size.
-/// - A leader comes from the ISR, or from the ELR when the ISR is empty: the first in the order of
-///   `replicas`. From anywhere else it comes only as `LogComparisons` has chosen it, and so does an unproven
-///   replica of the ELR, unless there is nobody to compare it with.
+/// - A leader comes from the ISR, or from the ELR when the ISR is empty: of those with the best
+///   `BrokerReadiness.Rank`, the first in the order of `replicas`. From anywhere else it comes only as
+///   `LogComparisons` has chosen it, and so does an unproven replica of the ELR, unless there is nobody to compare
+///   it with.
 /// - A replica that its broker can't use counts like one whose broker is fenced: it leaves the ISR, and
 ///   is elected by no rule.
 /// - A reassignment adds replicas first. Those that are to go stay, and one of them leads, until all that are to
@@ -43,6 +44,10 @@ struct PartitionUpdate {
     var mayLeaderLackRecords = false
     /// Let the preferred replica lead if it is in the ISR.
     var prefersFirstReplica = false
+    /// Elect again although the leader is in the ISR; it stays there.
+    var replacesLeader = false
+    /// `nil` leaves the partition pinned or unpinned.
+    var isPinned: Bool?
     /// The replicas that there are to be from now on, the preferred leader first; `nil` to leave that as it is.
     ///
     /// Those from before a reassignment that is under way end it.
@@ -60,7 +65,7 @@ struct PartitionUpdate {
 
     /// The record that makes it so, if anything changes, and the election it stands for, if any.
     func change(
-        isActive: (NodeID) -> Bool
+        readiness: BrokerReadiness, isActive: (NodeID) -> Bool
     ) -> (change: PartitionChange, election: Election.Kind?)? {
         // The lists are short: looking through them beats hashing.
         var unusable = offlineReplicas
@@ -104,16 +109,16 @@ struct PartitionUpdate {
         var election: Election.Kind?
         // Whoever writes has to look for a new leader epoch anyway when a replica is taken away.
         if prefersFirstReplica || (isReassigned && isAnyTaken), let first = plan.replicas.first,
-            first != leader, isr.contains(first)
+            first != leader, isr.contains(first), readiness.rank(of: first) != .failing
         {
             leader = first
             election = isReassigned ? .reassigned : .preferred
-        } else if let current = leader, isr.contains(current) {
+        } else if let current = leader, isr.contains(current), !replacesLeader {
             // It stays.
-        } else if let next = isr.first {
+        } else if let next = readiness.best(of: isr) {
             leader = next
             election = .fromISR
-        } else if let next = eligible.first(where: isElectable) {
+        } else if let next = readiness.best(of: eligible.filter(isElectable)) {
             leader = next
             isr = [next]
             eligible.removeAll { $0 == next }
@@ -155,6 +160,7 @@ struct PartitionUpdate {
             change.targetReplicas = plan.target
             change.isBalancing = isBalancing
         }
+        if let isPinned, isPinned != state.isPinned { change.isPinned = isPinned }
         // C7: what a replica has told that is taken away counts for nothing if it comes back, since a new leader epoch
         // begins, with the same leader too.
         if leader != state.leader || isAnyTaken {

@@ -22,4 +22,6 @@ package enum ElectionReason: Int32, CaseIterable, Sendable {
     case unclean = 10
     /// The metadata had lost who led.
     case restored = 11
+    /// The other brokers could not reach the leader.
+    case leaderUnreachable = 12
 }

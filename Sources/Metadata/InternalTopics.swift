@@ -11,9 +11,9 @@ package enum InternalTopics {
     /// What the coordinators of share groups remember: who holds which record, and what is done.
     package static let shareGroupState = "__share_group_state"
 
-    package static func contains(_ topic: String) -> Bool {
-        topic == consumerOffsets || topic == transactionState || topic == shareGroupState
-    }
+    package static let all = [consumerOffsets, transactionState, shareGroupState]
+
+    package static func contains(_ topic: String) -> Bool { all.contains(topic) }
 
     /// Refuses what only brokers may do with an internal topic.
     ///

@@ -16,7 +16,8 @@ package enum MetadataFeatures {
     /// - 5: partitions that are reassigned, why each leader was elected, several listeners of a broker, users,
     ///   access rules and quotas, transactions and share groups.
     /// - 6: eligible leader replicas whose brokers have started without proof of a clean stop.
-    package static let supported: ClosedRange<Int32> = 1...6
+    /// - 7: partitions that are pinned to the replicas that an operator has chosen.
+    package static let supported: ClosedRange<Int32> = 1...7
 
     /// From this level on registrations say which levels their broker supports.
     package static let registrationLevels: Int32 = 2
@@ -48,6 +49,8 @@ package enum MetadataFeatures {
     package static let shareGroups: Int32 = 5
     /// From this level on partitions say which of their eligible replicas have to compare their logs before one leads.
     package static let unprovenReplicas: Int32 = 6
+    /// From this level on partitions say whether an operator has chosen their replicas.
+    package static let pinnedPartitions: Int32 = 7
 
     /// Every feature there is.
     package static let names = [metadataVersion]

@@ -125,6 +125,7 @@ extension MetadataImage {
             new.targetReplicas = target
             new.isBalancing = change.isBalancing
         }
+        new.isPinned = change.isPinned ?? old.isPinned
         new.addingReplicas = change.addingReplicas ?? old.addingReplicas
         guard old.partitionEpoch.rawValue < .max, old.leaderEpoch.rawValue < .max else {
             throw .invalidPartition(change.id, "an epoch has reached its end")

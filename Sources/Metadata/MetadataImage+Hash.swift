@@ -94,6 +94,7 @@ extension TopicImage {
                     }
                     if state.isBalancing { hasher.combine(1 as UInt64) }
                 }
+                if state.isPinned { hasher.combine(2 as UInt64) }
                 for former in state.formerReplicas {
                     hasher.combine(former.broker.rawValue)
                     hasher.combine(former.leaderEpoch.rawValue)

@@ -210,6 +210,7 @@ extension PartitionState {
             return wire
         }
         wire.isBalancing = isBalancing
+        wire.isPinned = isPinned
         wire.leader = leader?.rawValue ?? -1
         wire.leaderEpoch = leaderEpoch.rawValue
         wire.partitionEpoch = partitionEpoch.rawValue
@@ -228,6 +229,7 @@ extension PartitionState {
         targetReplicas = wire.targetReplicas.map { NodeID($0) }
         addingReplicas = wire.addingReplicas.map { NodeID($0) }
         isBalancing = wire.isBalancing
+        isPinned = wire.isPinned
         formerReplicas = wire.formerReplicas.map {
             FormerReplica(
                 broker: NodeID($0.brokerID), leaderEpoch: LeaderEpoch($0.leaderEpoch))
@@ -270,6 +272,7 @@ extension PartitionChange {
             wire.addingReplicas.brokers = addingReplicas.map(\.rawValue)
         }
         wire.isBalancing = isBalancing
+        if let isPinned { wire.isPinned = isPinned }
         if let electionReason {
             wire.electionReason =
                 WireMetadataRecord.ElectionReason(rawValue: Int(electionReason.rawValue))
@@ -299,6 +302,7 @@ extension PartitionChange {
             electionReason: ElectionReason(
                 rawValue: Int32(clamping: wire.electionReason.rawValue)))
         unprovenReplica = wire.hasUnprovenReplica ? NodeID(wire.unprovenReplica) : nil
+        isPinned = wire.hasIsPinned ? wire.isPinned : nil
         isBalancing = wire.isBalancing
     }
 }

@@ -25,6 +25,7 @@ extension MetadataRecord {
                 + list(state.eligibleLeaderReplicas) + list(state.offlineReplicas) + 11 + 14
                 + list(state.targetReplicas) + list(state.addingReplicas)
                 + 24 * state.formerReplicas.count + 8 * state.unprovenReplicas.count
+                + (state.isPinned ? 2 : 0)
         case .partitionChange(let change):
             return frame + 18 + size(change.id.partition) + list(change.replicas)
                 + list(change.isr) + list(change.eligibleLeaderReplicas)
@@ -32,6 +33,7 @@ extension MetadataRecord {
                 + list(change.targetReplicas) + list(change.addingReplicas)
                 + (change.leader == nil ? 0 : 11) + (change.leaderEpoch == nil ? 0 : 11)
                 + (change.electionReason == nil ? 0 : 2) + (change.isBalancing ? 2 : 0)
+                + (change.isPinned == nil ? 0 : 2)
         case .deletedTopics(_, let ids):
             return frame + 20 + 18 * ids.count
         case .access:

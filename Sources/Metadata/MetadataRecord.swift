@@ -64,6 +64,7 @@ package struct PartitionChange: Equatable, Sendable {
     package var addingReplicas: [NodeID]?
     /// With `targetReplicas`: the controller has begun the reassignment by itself, to even out the load.
     package var isBalancing = false
+    package var isPinned: Bool?
     /// Why `leader` is named, from `MetadataFeatures.electionReasons` on.
     package var electionReason: ElectionReason?
 

@@ -45,6 +45,10 @@ package struct PartitionState: Equatable, Sendable {
     package var addingReplicas: [NodeID] = []
     /// Whether the controller has begun that by itself, to even out the load, and no operator has.
     package var isBalancing = false
+    /// Whether an operator has chosen the replicas, so that the controller does not change them by itself (C18).
+    ///
+    /// False below `MetadataFeatures.pinnedPartitions`.
+    package var isPinned = false
     /// Brokers that had a replica, which was taken from them.
     package internal(set) var formerReplicas: [FormerReplica] = []
     package var leader: NodeID?

@@ -122,7 +122,60 @@ package nonisolated struct WireHeartbeatRequest: Sendable {
 
   package var wantShutdown: Bool = false
 
+  /// Absent from releases that do not probe their peers.
+  package var report: WireBrokerReport {
+    get {_report ?? WireBrokerReport()}
+    set {_report = newValue}
+  }
+  /// Returns true if `report` has been explicitly set.
+  package var hasReport: Bool {self._report != nil}
+  /// Clears the value of `report`. Subsequent reads from it will return its default value.
+  package mutating func clearReport() {self._report = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _report: WireBrokerReport? = nil
+}
+
+/// What a broker observes and how it is configured. The controller keeps it in memory only.
+package nonisolated struct WireBrokerReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The result of the last `Replica.Probe` of each other unfenced broker. One without a result yet is left out.
+  package var probes: [WireBrokerReport.Probe] = []
+
+  /// The last response listed this broker as ready. A new active controller takes that over.
+  package var wasReady: Bool = false
+
+  /// A data event loop makes no progress, which is why `want_fence` is set.
+  package var hasStalledLoop_p: Bool = false
+
+  /// What the broker would create an internal topic with; 0 where its configuration does not say.
+  package var internalReplicationFactor: Int32 = 0
+
+  package var internalSegmentBytes: Int32 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package nonisolated struct Probe: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    package var brokerID: Int32 = 0
+
+    package var brokerEpoch: Int64 = 0
+
+    package var isReached: Bool = false
+
+    package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    package init() {}
+  }
 
   package init() {}
 }
@@ -137,6 +190,35 @@ package nonisolated struct WireHeartbeatResponse: Sendable {
   package var isCaughtUp: Bool = false
 
   package var shouldShutDown: Bool = false
+
+  /// Present if the request had a report, and the controller's release tracks readiness.
+  package var readiness: WireReadinessReport {
+    get {_readiness ?? WireReadinessReport()}
+    set {_readiness = newValue}
+  }
+  /// Returns true if `readiness` has been explicitly set.
+  package var hasReadiness: Bool {self._readiness != nil}
+  /// Clears the value of `readiness`. Subsequent reads from it will return its default value.
+  package mutating func clearReadiness() {self._readiness = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _readiness: WireReadinessReport? = nil
+}
+
+/// The brokers that their peers have reached for `broker.stabilization.ms`.
+package nonisolated struct WireReadinessReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Broker epochs by broker id.
+  package var readyBrokers: Dictionary<Int32,Int64> = [:]
+
+  /// Why the broker that sent the heartbeat is not among them.
+  package var reason: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -639,7 +721,7 @@ nonisolated extension WireRegisterBrokerResponse: SwiftProtobuf.Message, SwiftPr
 
 nonisolated extension WireHeartbeatRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".HeartbeatRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}broker_id\0\u{3}broker_epoch\0\u{3}applied_offset\0\u{3}want_fence\0\u{3}want_shutdown\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}broker_id\0\u{3}broker_epoch\0\u{3}applied_offset\0\u{3}want_fence\0\u{3}want_shutdown\0\u{1}report\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -652,12 +734,17 @@ nonisolated extension WireHeartbeatRequest: SwiftProtobuf.Message, SwiftProtobuf
       case 3: try { try decoder.decodeSingularInt64Field(value: &self.appliedOffset) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.wantFence) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.wantShutdown) }()
+      case 6: try { try decoder.decodeSingularMessageField(value: &self._report) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.brokerID != 0 {
       try visitor.visitSingularInt32Field(value: self.brokerID, fieldNumber: 1)
     }
@@ -673,6 +760,9 @@ nonisolated extension WireHeartbeatRequest: SwiftProtobuf.Message, SwiftProtobuf
     if self.wantShutdown != false {
       try visitor.visitSingularBoolField(value: self.wantShutdown, fieldNumber: 5)
     }
+    try { if let v = self._report {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -682,6 +772,97 @@ nonisolated extension WireHeartbeatRequest: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.appliedOffset != rhs.appliedOffset {return false}
     if lhs.wantFence != rhs.wantFence {return false}
     if lhs.wantShutdown != rhs.wantShutdown {return false}
+    if lhs._report != rhs._report {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireBrokerReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".BrokerReport"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}probes\0\u{3}was_ready\0\u{3}has_stalled_loop\0\u{3}internal_replication_factor\0\u{3}internal_segment_bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.probes) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.wasReady) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.hasStalledLoop_p) }()
+      case 4: try { try decoder.decodeSingularInt32Field(value: &self.internalReplicationFactor) }()
+      case 5: try { try decoder.decodeSingularInt32Field(value: &self.internalSegmentBytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.probes.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.probes, fieldNumber: 1)
+    }
+    if self.wasReady != false {
+      try visitor.visitSingularBoolField(value: self.wasReady, fieldNumber: 2)
+    }
+    if self.hasStalledLoop_p != false {
+      try visitor.visitSingularBoolField(value: self.hasStalledLoop_p, fieldNumber: 3)
+    }
+    if self.internalReplicationFactor != 0 {
+      try visitor.visitSingularInt32Field(value: self.internalReplicationFactor, fieldNumber: 4)
+    }
+    if self.internalSegmentBytes != 0 {
+      try visitor.visitSingularInt32Field(value: self.internalSegmentBytes, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireBrokerReport, rhs: WireBrokerReport) -> Bool {
+    if lhs.probes != rhs.probes {return false}
+    if lhs.wasReady != rhs.wasReady {return false}
+    if lhs.hasStalledLoop_p != rhs.hasStalledLoop_p {return false}
+    if lhs.internalReplicationFactor != rhs.internalReplicationFactor {return false}
+    if lhs.internalSegmentBytes != rhs.internalSegmentBytes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireBrokerReport.Probe: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = WireBrokerReport.protoMessageName + ".Probe"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}broker_id\0\u{3}broker_epoch\0\u{3}is_reached\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularInt32Field(value: &self.brokerID) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self.brokerEpoch) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isReached) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.brokerID != 0 {
+      try visitor.visitSingularInt32Field(value: self.brokerID, fieldNumber: 1)
+    }
+    if self.brokerEpoch != 0 {
+      try visitor.visitSingularInt64Field(value: self.brokerEpoch, fieldNumber: 2)
+    }
+    if self.isReached != false {
+      try visitor.visitSingularBoolField(value: self.isReached, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireBrokerReport.Probe, rhs: WireBrokerReport.Probe) -> Bool {
+    if lhs.brokerID != rhs.brokerID {return false}
+    if lhs.brokerEpoch != rhs.brokerEpoch {return false}
+    if lhs.isReached != rhs.isReached {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -689,7 +870,7 @@ nonisolated extension WireHeartbeatRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireHeartbeatResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".HeartbeatResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}is_fenced\0\u{3}is_caught_up\0\u{3}should_shut_down\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}is_fenced\0\u{3}is_caught_up\0\u{3}should_shut_down\0\u{1}readiness\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -700,12 +881,17 @@ nonisolated extension WireHeartbeatResponse: SwiftProtobuf.Message, SwiftProtobu
       case 1: try { try decoder.decodeSingularBoolField(value: &self.isFenced) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.isCaughtUp) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.shouldShutDown) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._readiness) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.isFenced != false {
       try visitor.visitSingularBoolField(value: self.isFenced, fieldNumber: 1)
     }
@@ -715,6 +901,9 @@ nonisolated extension WireHeartbeatResponse: SwiftProtobuf.Message, SwiftProtobu
     if self.shouldShutDown != false {
       try visitor.visitSingularBoolField(value: self.shouldShutDown, fieldNumber: 3)
     }
+    try { if let v = self._readiness {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -722,6 +911,42 @@ nonisolated extension WireHeartbeatResponse: SwiftProtobuf.Message, SwiftProtobu
     if lhs.isFenced != rhs.isFenced {return false}
     if lhs.isCaughtUp != rhs.isCaughtUp {return false}
     if lhs.shouldShutDown != rhs.shouldShutDown {return false}
+    if lhs._readiness != rhs._readiness {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireReadinessReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".ReadinessReport"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}ready_brokers\0\u{1}reason\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufInt32,SwiftProtobuf.ProtobufInt64>.self, value: &self.readyBrokers) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.reason) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.readyBrokers.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufInt32,SwiftProtobuf.ProtobufInt64>.self, value: self.readyBrokers, fieldNumber: 1)
+    }
+    if !self.reason.isEmpty {
+      try visitor.visitSingularStringField(value: self.reason, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireReadinessReport, rhs: WireReadinessReport) -> Bool {
+    if lhs.readyBrokers != rhs.readyBrokers {return false}
+    if lhs.reason != rhs.reason {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

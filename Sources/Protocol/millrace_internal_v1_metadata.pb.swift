@@ -195,6 +195,9 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     /// The metadata had lost who led.
     case restored // = 11
+
+    /// The other brokers could not reach the leader.
+    case leaderUnreachable // = 12
     case UNRECOGNIZED(Int)
 
     package init() {
@@ -215,6 +218,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
       case 9: self = .reassigned
       case 10: self = .unclean
       case 11: self = .restored
+      case 12: self = .leaderUnreachable
       default: self = .UNRECOGNIZED(rawValue)
       }
     }
@@ -233,6 +237,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
       case .reassigned: return 9
       case .unclean: return 10
       case .restored: return 11
+      case .leaderUnreachable: return 12
       case .UNRECOGNIZED(let i): return i
       }
     }
@@ -251,6 +256,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
       .reassigned,
       .unclean,
       .restored,
+      .leaderUnreachable,
     ]
 
   }
@@ -432,6 +438,9 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// From level 6 on: those of `eligible_leader_replicas` whose brokers have started without proof of a clean stop.
     package var unprovenReplicas: [Int32] = []
 
+    /// From level 7 on: an operator has chosen the replicas, and the controller does not change them by itself.
+    package var isPinned: Bool = false
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -555,6 +564,16 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Clears the value of `unprovenReplica`. Subsequent reads from it will return its default value.
     package mutating func clearUnprovenReplica() {self._unprovenReplica = nil}
 
+    /// From level 7 on.
+    package var isPinned: Bool {
+      get {_isPinned ?? false}
+      set {_isPinned = newValue}
+    }
+    /// Returns true if `isPinned` has been explicitly set.
+    package var hasIsPinned: Bool {self._isPinned != nil}
+    /// Clears the value of `isPinned`. Subsequent reads from it will return its default value.
+    package mutating func clearIsPinned() {self._isPinned = nil}
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -568,6 +587,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     fileprivate var _targetReplicas: WireMetadataRecord.BrokerList? = nil
     fileprivate var _addingReplicas: WireMetadataRecord.BrokerList? = nil
     fileprivate var _unprovenReplica: Int32? = nil
+    fileprivate var _isPinned: Bool? = nil
   }
 
   package nonisolated struct BrokerList: Sendable {
@@ -956,7 +976,7 @@ nonisolated extension WireMetadataRecord: SwiftProtobuf.Message, SwiftProtobuf._
 }
 
 nonisolated extension WireMetadataRecord.ElectionReason: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ELECTION_REASON_UNSPECIFIED\0\u{1}BROKER_FENCED\0\u{1}BROKER_STOPPED\0\u{1}BROKER_RESTARTED\0\u{1}BROKER_RETURNED\0\u{1}REPLICA_OFFLINE\0\u{1}REPLICA_ONLINE\0\u{1}PREFERRED\0\u{1}REQUESTED\0\u{1}REASSIGNED\0\u{1}UNCLEAN\0\u{1}RESTORED\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ELECTION_REASON_UNSPECIFIED\0\u{1}BROKER_FENCED\0\u{1}BROKER_STOPPED\0\u{1}BROKER_RESTARTED\0\u{1}BROKER_RETURNED\0\u{1}REPLICA_OFFLINE\0\u{1}REPLICA_ONLINE\0\u{1}PREFERRED\0\u{1}REQUESTED\0\u{1}REASSIGNED\0\u{1}UNCLEAN\0\u{1}RESTORED\0\u{1}LEADER_UNREACHABLE\0")
 }
 
 nonisolated extension WireMetadataRecord.FeatureLevel: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -1245,7 +1265,7 @@ nonisolated extension WireMetadataRecord.RemoveTopic: SwiftProtobuf.Message, Swi
 
 nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireMetadataRecord.protoMessageName + ".Partition"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}leader_epoch\0\u{3}partition_epoch\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}former_replicas\0\u{3}is_balancing\0\u{3}unproven_replicas\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}leader_epoch\0\u{3}partition_epoch\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}former_replicas\0\u{3}is_balancing\0\u{3}unproven_replicas\0\u{3}is_pinned\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1267,6 +1287,7 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
       case 12: try { try decoder.decodeRepeatedMessageField(value: &self.formerReplicas) }()
       case 13: try { try decoder.decodeSingularBoolField(value: &self.isBalancing) }()
       case 14: try { try decoder.decodeRepeatedInt32Field(value: &self.unprovenReplicas) }()
+      case 15: try { try decoder.decodeSingularBoolField(value: &self.isPinned) }()
       default: break
       }
     }
@@ -1315,6 +1336,9 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
     if !self.unprovenReplicas.isEmpty {
       try visitor.visitPackedInt32Field(value: self.unprovenReplicas, fieldNumber: 14)
     }
+    if self.isPinned != false {
+      try visitor.visitSingularBoolField(value: self.isPinned, fieldNumber: 15)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1333,6 +1357,7 @@ nonisolated extension WireMetadataRecord.Partition: SwiftProtobuf.Message, Swift
     if lhs.formerReplicas != rhs.formerReplicas {return false}
     if lhs.isBalancing != rhs.isBalancing {return false}
     if lhs.unprovenReplicas != rhs.unprovenReplicas {return false}
+    if lhs.isPinned != rhs.isPinned {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1375,7 +1400,7 @@ nonisolated extension WireMetadataRecord.FormerReplica: SwiftProtobuf.Message, S
 
 nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireMetadataRecord.protoMessageName + ".PartitionChange"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}offline_replicas\0\u{3}leader_epoch\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}election_reason\0\u{3}is_balancing\0\u{3}unproven_replica\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}topic_id\0\u{1}partition\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{1}leader\0\u{3}offline_replicas\0\u{3}leader_epoch\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{3}election_reason\0\u{3}is_balancing\0\u{3}unproven_replica\0\u{3}is_pinned\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1396,6 +1421,7 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
       case 11: try { try decoder.decodeSingularEnumField(value: &self.electionReason) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.isBalancing) }()
       case 13: try { try decoder.decodeSingularInt32Field(value: &self._unprovenReplica) }()
+      case 14: try { try decoder.decodeSingularBoolField(value: &self._isPinned) }()
       default: break
       }
     }
@@ -1445,6 +1471,9 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
     try { if let v = self._unprovenReplica {
       try visitor.visitSingularInt32Field(value: v, fieldNumber: 13)
     } }()
+    try { if let v = self._isPinned {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 14)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1462,6 +1491,7 @@ nonisolated extension WireMetadataRecord.PartitionChange: SwiftProtobuf.Message,
     if lhs.electionReason != rhs.electionReason {return false}
     if lhs.isBalancing != rhs.isBalancing {return false}
     if lhs._unprovenReplica != rhs._unprovenReplica {return false}
+    if lhs._isPinned != rhs._isPinned {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -204,6 +204,51 @@ package nonisolated struct WireAlterPartitionReassignmentsRequest: Sendable {
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
+  /// From metadata level 7 on, the controller never moves a pinned partition by itself.
+  package nonisolated enum Pinning: SwiftProtobuf.Enum, Swift.CaseIterable {
+    package typealias RawValue = Int
+
+    /// The replicas are the operator's choice: the partition is pinned. Without replicas nothing is pinned.
+    case pin // = 0
+
+    /// The replicas were computed, as by PlanDrain: the partition stays pinned or unpinned.
+    case keep // = 1
+
+    /// Unpins the partition and changes nothing else. Give no replicas.
+    case release // = 2
+    case UNRECOGNIZED(Int)
+
+    package init() {
+      self = .pin
+    }
+
+    package init?(rawValue: Int) {
+      switch rawValue {
+      case 0: self = .pin
+      case 1: self = .keep
+      case 2: self = .release
+      default: self = .UNRECOGNIZED(rawValue)
+      }
+    }
+
+    package var rawValue: Int {
+      switch self {
+      case .pin: return 0
+      case .keep: return 1
+      case .release: return 2
+      case .UNRECOGNIZED(let i): return i
+      }
+    }
+
+    // The compiler won't synthesize support with the UNRECOGNIZED case.
+    package static let allCases: [WireAlterPartitionReassignmentsRequest.Pinning] = [
+      .pin,
+      .keep,
+      .release,
+    ]
+
+  }
+
   package nonisolated struct Reassignment: Sendable {
     // SwiftProtobuf.Message conformance is added in an extension below. See the
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -216,6 +261,8 @@ package nonisolated struct WireAlterPartitionReassignmentsRequest: Sendable {
     /// The brokers that it is to have in the end, the preferred leader first; none ends the reassignment that is
     /// under way, and brings back what was before.
     package var replicas: [Int32] = []
+
+    package var pinning: WireAlterPartitionReassignmentsRequest.Pinning = .pin
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2625,9 +2672,13 @@ nonisolated extension WireAlterPartitionReassignmentsRequest: SwiftProtobuf.Mess
   }
 }
 
+nonisolated extension WireAlterPartitionReassignmentsRequest.Pinning: SwiftProtobuf._ProtoNameProviding {
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0PIN\0\u{1}KEEP\0\u{1}RELEASE\0")
+}
+
 nonisolated extension WireAlterPartitionReassignmentsRequest.Reassignment: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireAlterPartitionReassignmentsRequest.protoMessageName + ".Reassignment"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}replicas\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}replicas\0\u{1}pinning\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2638,6 +2689,7 @@ nonisolated extension WireAlterPartitionReassignmentsRequest.Reassignment: Swift
       case 1: try { try decoder.decodeSingularStringField(value: &self.topic) }()
       case 2: try { try decoder.decodeSingularInt32Field(value: &self.partition) }()
       case 3: try { try decoder.decodeRepeatedInt32Field(value: &self.replicas) }()
+      case 4: try { try decoder.decodeSingularEnumField(value: &self.pinning) }()
       default: break
       }
     }
@@ -2653,6 +2705,9 @@ nonisolated extension WireAlterPartitionReassignmentsRequest.Reassignment: Swift
     if !self.replicas.isEmpty {
       try visitor.visitPackedInt32Field(value: self.replicas, fieldNumber: 3)
     }
+    if self.pinning != .pin {
+      try visitor.visitSingularEnumField(value: self.pinning, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2660,6 +2715,7 @@ nonisolated extension WireAlterPartitionReassignmentsRequest.Reassignment: Swift
     if lhs.topic != rhs.topic {return false}
     if lhs.partition != rhs.partition {return false}
     if lhs.replicas != rhs.replicas {return false}
+    if lhs.pinning != rhs.pinning {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -284,6 +284,9 @@ package nonisolated struct WirePartitionMetadata: Sendable {
 
   package var addingReplicas: [Int32] = []
 
+  /// An operator has chosen the replicas, and the cluster does not change them by itself.
+  package var pinned: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1341,7 +1344,7 @@ nonisolated extension WireTopicMetadata: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WirePartitionMetadata: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PartitionMetadata"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partition\0\u{1}leader\0\u{3}leader_epoch\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partition\0\u{1}leader\0\u{3}leader_epoch\0\u{1}replicas\0\u{1}isr\0\u{3}eligible_leader_replicas\0\u{3}offline_replicas\0\u{3}target_replicas\0\u{3}adding_replicas\0\u{1}pinned\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1358,6 +1361,7 @@ nonisolated extension WirePartitionMetadata: SwiftProtobuf.Message, SwiftProtobu
       case 7: try { try decoder.decodeRepeatedInt32Field(value: &self.offlineReplicas) }()
       case 8: try { try decoder.decodeRepeatedInt32Field(value: &self.targetReplicas) }()
       case 9: try { try decoder.decodeRepeatedInt32Field(value: &self.addingReplicas) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.pinned) }()
       default: break
       }
     }
@@ -1395,6 +1399,9 @@ nonisolated extension WirePartitionMetadata: SwiftProtobuf.Message, SwiftProtobu
     if !self.addingReplicas.isEmpty {
       try visitor.visitPackedInt32Field(value: self.addingReplicas, fieldNumber: 9)
     }
+    if self.pinned != false {
+      try visitor.visitSingularBoolField(value: self.pinned, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1408,6 +1415,7 @@ nonisolated extension WirePartitionMetadata: SwiftProtobuf.Message, SwiftProtobu
     if lhs.offlineReplicas != rhs.offlineReplicas {return false}
     if lhs.targetReplicas != rhs.targetReplicas {return false}
     if lhs.addingReplicas != rhs.addingReplicas {return false}
+    if lhs.pinned != rhs.pinned {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -129,6 +129,20 @@ import Testing
         lifecycle.register(Self.registration) { [results] in results.add($0.map(\.epoch)) }
     }
 
+    @Test("C16") func aBrokerAsksToBeFencedWhileADataLoopIsStalled() {
+        var report = BrokerReport()
+        lifecycle.makeReport = { report }
+        register()
+        controller.register(5)
+        lifecycle.startHeartbeats()
+        for isStalled in [true, false] {
+            report.hasStalledLoop = isStalled
+            controller.heartbeat(fenced: !isStalled)
+            pass(500)
+        }
+        #expect(controller.heartbeats.map(\.wantsFence) == [false, true, false])
+    }
+
     private func pass(_ milliseconds: Int64) {
         loop.advanceTime(by: .milliseconds(milliseconds))
     }

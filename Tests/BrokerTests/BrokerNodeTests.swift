@@ -68,6 +68,7 @@ import Testing
         configuration.metadataLogDirectory = path
         configuration.logDirectories = [path]
         configuration.brokerSessionTimeout = session
+        configuration.brokerStabilization = .zero
         let controller = ControllerNode(configuration: configuration, logger: logger)
         let result: Result<Void, any Error>
         do {
@@ -84,7 +85,7 @@ import Testing
 
     private func broker(
         _ id: NodeID, in folder: String, of cluster: Cluster, port: Int,
-        session: Duration = .seconds(3), createsTopics: Bool = true
+        session: Duration = .seconds(3), createsTopics: Bool = true, advertisedPort: Int? = nil
     ) throws -> BrokerNode {
         let path = "\(cluster.root)/\(folder)"
         if try MetaProperties.read(from: path) == nil { _ = try format(path, id) }
@@ -92,7 +93,7 @@ import Testing
         configuration.bootstrapServers = [cluster.controller]
         configuration.listeners = [ListenerAddress(Endpoint(host: "127.0.0.1", port: port))]
         configuration.advertisedListeners = [
-            ListenerAddress(Endpoint(host: "127.0.0.1", port: port))
+            ListenerAddress(Endpoint(host: "127.0.0.1", port: advertisedPort ?? port))
         ]
         configuration.logDirectories = [path]
         configuration.metadataLogDirectory = path
@@ -214,6 +215,33 @@ import Testing
             create.name = "t"
             let _: WireCreateTopicResponse = try await call(port, "Admin/CreateTopic", create)
             await node.stop()
+        }
+    }
+
+    @Test(
+        "C16: a broker whose advertised address leads to another process is reported",
+        .timeLimit(.minutes(5)))
+    func wrongAdvertisedAddress() async throws {
+        try await withController(session: .milliseconds(500)) { cluster in
+            let port = try await freePort()
+            let first = try broker(1, in: "a", of: cluster, port: port, session: .milliseconds(500))
+            try await first.start()
+            let second = try broker(
+                2, in: "b", of: cluster, port: try await freePort(), session: .milliseconds(500),
+                advertisedPort: port)
+            try await second.start()
+            for (port, expected) in [
+                (port, "another process responds there, as broker 1"),
+                (cluster.controller.port, "broker 2 has not been reached at 127.0.0.1:\(port)"),
+            ] {
+                var node = WireDescribeNodeResponse()
+                while !node.problems.contains(where: { $0.contains(expected) }) {
+                    try await Task.sleep(for: .milliseconds(50))
+                    node = try await call(port, "Admin/DescribeNode", WireDescribeNodeRequest())
+                }
+            }
+            await second.stop()
+            await first.stop()
         }
     }
 

@@ -28,6 +28,36 @@ struct MonitoringTests {
         #expect(reason.contains("t-0"))
     }
 
+    @Test("C16") func onlyReadyBrokersCountForTheStopOfAnother() throws {
+        var image = try image(isr: [1, 2, 3], leader: 1)
+        for id in [1, 2, 3] as [NodeID] {
+            let broker = BrokerRegistration(
+                id: id, incarnation: .random(), epoch: 9, host: "h", port: 1, fenced: false)
+            try image.apply(.registerBroker(broker), at: image.nextOffset)
+        }
+        #expect(image.safetyOfStop(of: 1, ready: [2: 9, 3: 9]) == .good)
+        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9]) != .good)
+        // Broker 3 was ready before its restart.
+        #expect(image.safetyOfStop(of: 1, ready: [1: 9, 2: 9, 3: 4]) != .good)
+    }
+
+    @Test func copiesAreStalledWhenNoneOfThemComesCloser() {
+        let (first, second) = (
+            TopicPartition(topic: .zero, partition: 0), TopicPartition(topic: .zero, partition: 1)
+        )
+        var copies = StalledCopies()
+        var now = MonotonicTime.zero
+        func stalled(after lags: StalledCopies.Lags) -> [NodeID] {
+            now = now + StalledCopies.timeout
+            copies.update(lags, now: now)
+            return copies.stalled(now: now).map(\.broker)
+        }
+        #expect(stalled(after: [4: [first: 90, second: 90], 5: [first: 90]]).isEmpty)
+        #expect(stalled(after: [4: [first: 80, second: 99], 5: [first: 99]]) == [5])
+        #expect(stalled(after: [4: [second: 99], 5: [first: 95]]) == [5])
+        #expect(stalled(after: [4: [second: 99]]) == [4])
+    }
+
     @Test func whereNobodyIsInSyncEveryReplicaIsNeeded() throws {
         #expect(try image(isr: [], leader: nil).safetyOfStop(of: 3) != .good)
         #expect(try image(isr: [], leader: nil).safetyOfStop(of: 4) == .good)

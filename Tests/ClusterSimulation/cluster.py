@@ -119,6 +119,7 @@ class Cluster:
             "controller.quorum.bootstrap.servers": ",".join(map(address, self.controllers)),
             "log.dirs": ",".join(f"/data/{disk}" for disk in self.disks[node]),
             "metadata.log.max.snapshot.interval.ms": self.plan["snapshots"] * 1000,
+            "broker.stabilization.ms": 2000,
         }
         if any(fault["kind"] == "old disk" for fault in self.plan["faults"]):
             # The others may stay away for longer than a replica usually waits for them.

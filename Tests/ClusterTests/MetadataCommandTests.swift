@@ -67,7 +67,7 @@ extension ClusterTests {
             let level = try await Cluster.run(
                 "metadata", "show", "/features/metadata.version", "--snapshot",
                 folder.appendingPathComponent(snapshot).path, in: cluster.directory)
-            #expect(level == "6")
+            #expect(level == "7")
 
             var damaged = try Data(contentsOf: copy)
             let position = try #require(damaged.lastIndex { $0 != 0 }) - 2
@@ -139,9 +139,9 @@ extension ClusterTests {
                 let features = try await cluster.millrace("cluster", "features")
                 #expect(
                     features.split(separator: "\n").last?.split(separator: " ").prefix(2)
-                        == ["metadata.version", "6"], "\(features)")
+                        == ["metadata.version", "7"], "\(features)")
                 #expect(
-                    try await cluster.millrace("cluster", "upgrade").contains("6 already"))
+                    try await cluster.millrace("cluster", "upgrade").contains("7 already"))
                 let tooHigh = try await cluster.failure("cluster", "upgrade", "--level", "9")
                 #expect(tooHigh.contains("9"), "\(tooHigh)")
             }

@@ -68,8 +68,27 @@ extension ClusterTests {
                 return partitions.map(\.replicas) == planned
                     && partitions.allSatisfy { $0.isr.count == $0.replicas.count }
             }
+            try await releaseAndPinAgain(cluster)
             // A partition with one replica still needs only that one.
             try await cluster.millrace("topic", "alter", "t", "--config", "min.insync.replicas=2")
+        }
+
+        private func releaseAndPinAgain(_ cluster: Cluster) async throws {
+            func awaitPinned(_ list: String) async throws {
+                try await eventually(within: .seconds(60), "partitions \(list) are pinned") {
+                    try await cluster.millrace("topic", "describe", "t")
+                        .contains("Pinned partitions: \(list).")
+                }
+            }
+            try await awaitPinned("0,1,2")
+            try await eventually(within: .seconds(60), "partition 2 is released") {
+                try await cluster.millrace("partition", "reassign", "t:2", "--release")
+                    .contains("No such partition is pinned")
+            }
+            try await awaitPinned("0,1")
+            // An assignment pins its partition also where nothing has to move.
+            try await cluster.millrace("partition", "reassign", "t:2", "--to", "3")
+            try await awaitPinned("0,1,2")
         }
 
         private func findWhatIsLacking(_ cluster: Cluster) async throws {

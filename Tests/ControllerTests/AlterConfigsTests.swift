@@ -228,7 +228,7 @@ import Testing
         #expect(try cluster.partition("own").eligibleLeaderReplicas == [3])
     }
 
-    @Test("C16", arguments: [ConfigResource.topic("t"), .clusterDefault])
+    @Test("C19", arguments: [ConfigResource.topic("t"), .clusterDefault])
     mutating func minimumAboveTheLiveIsrIsRefused(resource: ConfigResource) throws {
         func isRefused(_ minimum: String, _ state: ControllerState) throws -> Bool {
             let result = try state.alterConfigs(

@@ -59,14 +59,57 @@ import Testing
         #expect(balancer.plan(.none).moves.isEmpty)
     }
 
-    @Test func whatAnOperatorHasPlacedStaysWhereItCostsLittle() {
+    @Test func aSmallImbalanceIsLeftAloneUnlessAnOperatorAsks() {
+        let partitions = topic("t", (0..<30).map { [1, 2, 3].rotated(by: $0 == 1 ? 0 : $0) })
+        let balancer = Balancer(brokers: brokers(3), partitions: partitions)
+        #expect(balancer.plan() == Balancer.Plan())
+        #expect(balancer.plan(.none).moves.count == 1)
+    }
+
+    @Test func eachTopicIsSpreadAlthoughTheTotalsAreEven() {
         let partitions =
-            topic("t", (0..<30).map { [1, 2, 3].rotated(by: $0) })
-            + topic("own", [[1, 2], [1, 2], [1, 2]])
+            topic("a", (0..<6).map { [1, 2].rotated(by: $0) })
+            + topic("b", (0..<6).map { [3, 4].rotated(by: $0) })
+        let plan = Balancer(brokers: brokers(4), partitions: partitions).plan()
+        #expect(plan.reason == .unevenTopic("a", .replicas))
+        for name in ["a", "b"] {
+            let after = counts(partitions.applying(plan.moves).filter { $0.topic == name })
+            #expect(after.replicas == [1: 3, 2: 3, 3: 3, 4: 3])
+            #expect(after.leaders.values.sorted() == [1, 1, 2, 2])
+        }
+    }
+
+    @Test(arguments: [0, 100, 10_000, 170_000, 2_000_000, 50_000_000] as [Int64])
+    func aNewBrokerGetsItsShareOfTheBusyTopicAtAnyLoad(bytesPerSecond: Int64) {
+        let load = PartitionLoad(size: bytesPerSecond * 60, bytesIn: bytesPerSecond, requests: 20)
+        var partitions =
+            topic("busy", (0..<12).map { [1, 2, 3].rotated(by: $0) }, load: load)
+            + topic("idle", (0..<60).map { [1, 2, 3].rotated(by: $0) }, load: .zero)
+        for _ in 0..<10 {
+            let plan = Balancer(brokers: brokers(4), partitions: partitions).plan()
+            partitions = partitions.applying(plan.moves)
+        }
+        let busy = counts(partitions.filter { $0.topic == "busy" })
+        #expect(busy.leaders == [1: 3, 2: 3, 3: 3, 4: 3])
+        #expect(busy.replicas == [1: 9, 2: 9, 3: 9, 4: 9])
+        #expect(Balancer(brokers: brokers(4), partitions: partitions).plan() == Balancer.Plan())
+    }
+
+    @Test(arguments: [5_000, 200_000, 20_000_000] as [Int64])
+    func theBusyPartitionsOfOneTopicGetDifferentLeaders(bytesPerSecond: Int64) {
+        var partitions = topic("t", (0..<9).map { [1, 2, 3].rotated(by: $0) })
+        for number in [0, 3, 6] { partitions[number].load.bytesIn = bytesPerSecond }
         let plan = Balancer(brokers: brokers(3), partitions: partitions).plan()
-        #expect(plan.moves.isEmpty, "\(plan)")
-        // But it can be asked to.
-        #expect(!Balancer(brokers: brokers(3), partitions: partitions).plan(.none).moves.isEmpty)
+        let after = partitions.applying(plan.moves)
+        #expect(counts(after.filter { $0.load.bytesIn > 0 }).leaders == [1: 1, 2: 1, 3: 1])
+        #expect(counts(after).leaders == [1: 3, 2: 3, 3: 3])
+    }
+
+    @Test func aTrickleOfTrafficCopiesNoLargeLog() {
+        var partitions = topic(
+            "t", (0..<200).map { [[1, 2][$0 % 2]] }, load: PartitionLoad(size: 100 << 30))
+        for number in [0, 2] { partitions[number].load.bytesIn = 5_000 }
+        #expect(Balancer(brokers: brokers(2), partitions: partitions).plan().moves.isEmpty)
     }
 
     @Test func racksAreNeverCrowded() {
@@ -133,7 +176,7 @@ import Testing
             topic("large", [[1]], load: PartitionLoad(size: 100 << 30, bytesIn: 50 << 20))
             + topic("small", [[2], [3], [2], [3]], load: PartitionLoad(size: 1 << 20))
         let plan = Balancer(brokers: brokers(3), partitions: partitions).plan()
-        #expect(plan.reason != nil && plan.moves.isEmpty)
+        #expect(plan.reason != nil && plan.moves.allSatisfy { $0.topic == "small" })
     }
 
     // MARK: Disks

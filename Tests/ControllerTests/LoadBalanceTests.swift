@@ -250,6 +250,70 @@ import Testing
         #expect(sentence.contains("an operator may have moved partitions"))
     }
 
+    // MARK: Pinned partitions
+
+    private mutating func reassign(
+        _ number: Int32, to replicas: [NodeID], _ pinning: ReassignmentRequest.Pinning
+    ) throws -> ErrorCode? {
+        let request = ReassignmentRequest(
+            topic: "t", partition: number, replicas: replicas, pinning: pinning)
+        return cluster.commit(try cluster.state.reassign([request])).first?.refusal?.code
+    }
+
+    @Test("C18") mutating func anExplicitAssignmentStaysUntilItIsReleased() throws {
+        try cluster.raiseLevel(to: MetadataFeatures.pinnedPartitions)
+        for number in 0..<12 as Range<Int32> {
+            #expect(try reassign(number, to: [1, 2, 3], .pin) == nil)
+        }
+        try cluster.failOver()
+        #expect(try begin(try wait(.seconds(21))).isEmpty)
+        #expect(try reassign(5, to: [4], .release) == .invalidRequest)
+        #expect(try reassign(5, to: [], .release) == nil)
+        #expect(try begin(try wait(.seconds(1))).map(\.partition) == [5])
+        #expect(try !cluster.partition("t", 5).isPinned)
+    }
+
+    @Test("C18") mutating func onlyReplicasThatAnOperatorHasChosenArePinned() throws {
+        try cluster.create("early", assignments: [[1]])
+        #expect(try reassign(0, to: [1, 2, 3], .pin) == nil)
+        #expect(try !cluster.partition("early").isPinned && !cluster.partition("t", 0).isPinned)
+        try cluster.raiseLevel(to: MetadataFeatures.pinnedPartitions)
+        try cluster.create("own", assignments: [[1], [1]])
+        for growth in [
+            TopicGrowth(name: "own", partitions: 3, assignments: [[1]]),
+            TopicGrowth(name: "own", partitions: 4),
+        ] {
+            cluster.commit(try cluster.state.createPartitions(growth))
+        }
+        #expect(
+            cluster.image.topic(named: "own")?.partitions.map(\.isPinned) == [
+                true, true, true, false,
+            ])
+        #expect(try reassign(1, to: [3, 2, 1], .keep) == nil)
+        #expect(try !cluster.partition("t", 1).isPinned)
+        #expect(try reassign(1, to: [3, 2, 1], .pin) == nil)
+        #expect(try reassign(1, to: [4, 2, 1], .keep) == nil)
+        #expect(try cluster.partition("t", 1).isPinned)
+        #expect(try cluster.replayed() == cluster.image)
+    }
+
+    @Test("C18") mutating func aPartitionThatIsPinnedWhileAPlanIsComputedDoesNotMove() throws {
+        try cluster.raiseLevel(to: MetadataFeatures.pinnedPartitions)
+        let plan = try #require(try wait(.seconds(21))).solve()
+        let move = try #require(plan.moves.first)
+        #expect(try reassign(move.partition, to: move.from, .pin) == nil)
+        let begun = cluster.commit(try cluster.state.begin(plan, now: cluster.now))
+        #expect(begun == Array(plan.moves.dropFirst()))
+    }
+
+    @Test mutating func aReassignmentThatWaitsForADeadBrokerIsReported() throws {
+        #expect(try reassign(2, to: [4, 2, 1], .pin) == nil)
+        #expect(cluster.state.problems(now: cluster.now).isEmpty)
+        cluster.kill(4)
+        let problem = try #require(cluster.state.problems(now: cluster.now).first)
+        #expect(problem.contains("(t-2) is stuck, as broker 4 is down"))
+    }
+
     // MARK: What is known
 
     @Test mutating func loadsAddUpToThoseOfBrokers() throws {

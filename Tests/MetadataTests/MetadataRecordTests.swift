@@ -11,6 +11,7 @@ import Testing
         state.targetReplicas = [3, 2]
         state.addingReplicas = [3]
         state.isBalancing = true
+        state.isPinned = true
         return state
     }
 
@@ -18,6 +19,7 @@ import Testing
         var change = PartitionChange(
             id: partition, replicas: [1, 2, 3], targetReplicas: [3, 2], addingReplicas: [3])
         change.isBalancing = true
+        change.isPinned = false
         return change
     }
 

@@ -132,7 +132,7 @@ import Testing
                 "Admin/DescribeFeatures", WireDescribeFeaturesRequest(), at: 101)
             let feature = try #require(before.features.first)
             #expect(feature.name == "metadata.version" && feature.finalizedLevel == 1)
-            #expect(feature.minSupportedLevel == 1 && feature.maxSupportedLevel == 6)
+            #expect(feature.minSupportedLevel == 1 && feature.maxSupportedLevel == 7)
 
             var update = WireUpdateFeaturesRequest()
             #expect(
@@ -144,16 +144,16 @@ import Testing
             update.validateOnly = true
             let checked: WireUpdateFeaturesResponse = try await cluster.admin(
                 "Admin/UpdateFeatures", update, at: 101)
-            #expect(checked.features.first?.finalizedLevel == 6)
+            #expect(checked.features.first?.finalizedLevel == 7)
             #expect(await code { _ = try await broker.producerIDs() } == .unsupportedVersion)
             update.validateOnly = false
             let done: WireUpdateFeaturesResponse = try await cluster.admin(
                 "Admin/UpdateFeatures", update, at: 101)
-            #expect(done.features.first?.finalizedLevel == 6)
+            #expect(done.features.first?.finalizedLevel == 7)
             let after: WireDescribeFeaturesResponse = try await cluster.admin(
                 "Admin/DescribeFeatures", WireDescribeFeaturesRequest(), at: 101)
-            #expect(after.features.first?.finalizedLevel == 6)
-            update.updates[0].level = 7
+            #expect(after.features.first?.finalizedLevel == 7)
+            update.updates[0].level = 8
             #expect(
                 await code {
                     let _: WireUpdateFeaturesResponse = try await cluster.admin(

@@ -45,6 +45,23 @@ import Testing
         #expect(HeartbeatReply(WireHeartbeatResponse(reply)) == reply)
     }
 
+    @Test func heartbeatWithReports() {
+        var request = HeartbeatRequest(broker: 7, epoch: 12, appliedOffset: 40)
+        var report = BrokerReport()
+        request.report = report
+        #expect(HeartbeatRequest(WireHeartbeatRequest(request)) == request)
+        report.probes = [1: .init(epoch: 3, isReached: true), 2: .init(epoch: 5, isReached: false)]
+        (report.wasReady, report.hasStalledLoop) = (true, true)
+        (report.internalReplicationFactor, report.internalSegmentBytes) = (2, 4_096)
+        request.report = report
+        #expect(HeartbeatRequest(WireHeartbeatRequest(request)) == request)
+        var reply = HeartbeatReply(isFenced: false, isCaughtUp: true)
+        for ready in [[:], [7: 12]] as [[NodeID: BrokerEpoch]] {
+            reply.readiness = ReadinessReport(readyBrokers: ready, reason: "")
+            #expect(HeartbeatReply(WireHeartbeatResponse(reply)) == reply)
+        }
+    }
+
     @Test func proposals() throws {
         let request = AlterPartitionRequest(
             broker: 7, epoch: 12,

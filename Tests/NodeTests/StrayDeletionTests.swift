@@ -6,7 +6,7 @@ import Testing
 @testable import Storage
 
 struct StrayDeletionTests {
-    @Test("C16") func aStrayIsKeptWhileItsPartitionHasNoLeader() throws {
+    @Test("C19") func aStrayIsKeptWhileItsPartitionHasNoLeader() throws {
         let topic = TopicID(high: 1, low: 1)
         var image = MetadataImage()
         try image.apply(.topic(id: topic, name: "t"), at: 0)

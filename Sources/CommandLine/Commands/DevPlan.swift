@@ -191,6 +191,8 @@ struct DevPlan {
                     + "itself; leave it out")
         }
         lines.append("num.network.threads=\(loops)")
+        // There is no DNS record or load balancer to wait for on one machine.
+        if node.role == .controller { lines.append("broker.stabilization.ms=1000") }
         // The overrides are checked as such, so that an error names the argument that is wrong.
         _ = try NodeConfiguration.load(
             properties: lines.joined(separator: "\n"), path: node.configurationPath,

@@ -15,9 +15,13 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             Each broker copies a few partitions at a time, and slows down when clients have to wait longer for what \
             they write. With --throttle it copies at that rate.
 
+            --to and --plan pin their partitions: the balancer and --rebalance leave them alone until --release. \
+            That needs metadata level 7; see `millrace cluster features`.
+
               millrace partition reassign orders:0-3 --to 4,5,6
               millrace partition reassign --drain 2 --throttle 50MB
               millrace partition reassign orders --replication-factor 3
+              millrace partition reassign orders --release
             """)
 
     @Argument(help: TopicSelection.help)
@@ -25,8 +29,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The brokers that these partitions are to have, the preferred leader first. An uneven placement lasts only"
-                + " with auto.balance.enable=false.",
+            "The brokers that these partitions are to have, the preferred leader first.",
             valueName: "broker,..."))
     var to: String?
 
@@ -55,6 +58,9 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     @Flag(help: "Cancel the moves that are under way; the partitions keep their earlier brokers.")
     var cancel = false
 
+    @Flag(help: "Unpin these partitions, or all, so that the balancer may move them again.")
+    var release = false
+
     @OptionGroup var trial: DryRunOptions
 
     @Flag(help: "Begin, and don't wait for the end.")
@@ -72,22 +78,23 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     func validate() throws {
         let goals = [
             to != nil, plan != nil, !drain.isEmpty, replicationFactor != nil, rebalance, status,
-            cancel,
+            cancel, release,
         ]
         guard goals.count(where: { $0 }) == 1 else {
             throw ValidationError(
                 "Say what to do, in one way: --to, --plan, --drain, --replication-factor, --rebalance,"
-                    + " --status or --cancel.")
+                    + " --status, --cancel or --release.")
         }
-        if throttle != nil, status || cancel {
-            throw ValidationError("--throttle goes with a new move, not with --status or --cancel.")
+        if throttle != nil, status || cancel || release {
+            throw ValidationError(
+                "--throttle goes with a new move, not with --status, --cancel or --release.")
         }
         if to != nil, partitions.isEmpty {
             throw ValidationError("Name the partitions that go there, as in orders:0-3 --to 4,5,6.")
         }
         if plan != nil || !drain.isEmpty || rebalance, !partitions.isEmpty {
             throw ValidationError(
-                "Partitions are named only with --to, --status and --cancel, and topics"
+                "Partitions are named only with --to, --status, --cancel and --release, and topics"
                     + " with --replication-factor.")
         }
         if let to, Self.brokers(in: to) == nil {
@@ -114,7 +121,11 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             let admin = Admin(client: client)
             if status { return try await showStatus(admin) }
             if cancel { return try await end(admin) }
+            if release { return try await unpin(admin) }
             var plan = try await makePlan(admin)
+            if !trial.dryRun {
+                try PartitionRefusal.report(try await admin.reassignPartitions(plan.unchanged))
+            }
             guard !plan.moves.isEmpty else {
                 return printResult(
                     output.output, json: plan.json, text: ["Nothing has to be moved."])
@@ -146,7 +157,8 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     private func carryOut(
         _ plan: ReassignmentPlan, _ admin: Admin, insteadOf before: CopyingLimit? = nil
     ) async throws {
-        let refusals = try await admin.reassignPartitions(plan.requests)
+        let refusals = try await admin.reassignPartitions(
+            plan.requests, pin: to != nil || self.plan != nil)
         let refused = Set(refusals.map(\.partition))
         let begun = plan.targets.filter { !refused.contains($0.key) }
         let isDone = noWait || begun.isEmpty ? false : try await wait(for: begun, admin)
@@ -300,6 +312,31 @@ struct PartitionReassignCommand: AsyncParsableCommand {
                         : "\(counted(ended.count, "partition")) went back to the earlier brokers: \(ended.summary)"
             ])
         try PartitionRefusal.report(failures)
+    }
+
+    private func unpin(_ admin: Admin) async throws {
+        // This fails for a topic or partition that does not exist.
+        for selection in partitions { _ = try await selection.names(by: admin) }
+        let names = try await admin.listTopics().flatMap { topic in
+            topic.partitions.filter(\.isPinned).map {
+                Millrace.TopicPartition(topic: topic.name, partition: $0.partition)
+            }
+        }.filter(isNamed)
+        let refusals = trial.dryRun ? [] : try await admin.releasePartitions(names)
+        let released = Set(names).subtracting(refusals.map(\.partition)).sorted()
+        let verb = trial.dryRun ? "Would release" : "Released"
+        printResult(
+            output.output,
+            json: .object([
+                ("released", .array(released.map { .string("\($0)") })),
+                ("refused", .array(refusals.map(\.json))),
+            ]),
+            text: [
+                names.isEmpty
+                    ? "No such partition is pinned."
+                    : "\(verb) \(counted(released.count, "partition")): \(released.summary)"
+            ])
+        try PartitionRefusal.report(refusals)
     }
 
     private func isNamed(_ name: Millrace.TopicPartition) -> Bool {

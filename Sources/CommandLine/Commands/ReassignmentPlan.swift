@@ -8,6 +8,8 @@ struct ReassignmentPlan {
     typealias Move = ReassignmentPlanner.Move
 
     let moves: [Move]
+    /// Explicit assignments that move nothing, and only pin their partitions.
+    var unchanged: [Millrace.PartitionReassignment] = []
 
     /// Bytes that brokers copy from one another.
     var bytes: Int64 { moves.reduce(0) { $0 + $1.bytes * Int64($1.added.count) } }
@@ -121,7 +123,7 @@ struct ClusterPlacement {
                 return ReassignmentPlanner.Partition(
                     topic: topic.name, number: partition.partition,
                     replicas: replicas.map { NodeID($0) },
-                    load: PartitionLoad(size: sizes[name] ?? 0))
+                    load: PartitionLoad(size: sizes[name] ?? 0), mayMove: !partition.isPinned)
             }
         }
     }
@@ -147,19 +149,23 @@ struct ClusterPlacement {
             known[.init(topic: partition.topic, partition: partition.number)] = partition
         }
         var moves: [ReassignmentPlan.Move] = []
+        var unchanged: [Millrace.PartitionReassignment] = []
         for request in requests {
             let name = Millrace.TopicPartition(topic: request.topic, partition: request.partition)
             guard let partition = known[name] else {
                 throw CommandFailure("there is no partition \(name)")
             }
             let replicas = request.replicas.map { NodeID($0) }
-            guard replicas != partition.replicas else { continue }
+            guard replicas != partition.replicas else {
+                unchanged.append(request)
+                continue
+            }
             moves.append(
                 ReassignmentPlan.Move(
                     topic: request.topic, partition: request.partition, from: partition.replicas,
                     to: replicas, bytes: partition.load.size))
         }
-        return ReassignmentPlan(moves: moves)
+        return ReassignmentPlan(moves: moves, unchanged: unchanged)
     }
 
     /// Has one worked out: to empty brokers, for another number of replicas, or, without either, for an even load.

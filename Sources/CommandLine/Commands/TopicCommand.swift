@@ -206,7 +206,13 @@ struct TopicDescribeCommand: AsyncParsableCommand {
                 idList(partition.eligibleLeaderReplicas), idList(partition.offlineReplicas))
         }
         let partitions = topic.partitions.map(\.json)
-        let hindrances = transactions.compactMap { $0.hindrance(in: name) }
+        var notes = transactions.compactMap { $0.hindrance(in: name) }
+        let pinned = topic.partitions.filter(\.isPinned).map(\.partition)
+        if !pinned.isEmpty {
+            notes.append(
+                "Pinned partitions: \(idList(pinned)). The balancer leaves them alone until `millrace"
+                    + " partition reassign \(name) --release`.")
+        }
         printResult(
             output.output,
             json: .object([
@@ -214,7 +220,7 @@ struct TopicDescribeCommand: AsyncParsableCommand {
                 ("partitions", .array(partitions)),
                 ("transactions", .array(transactions.map(\.json))),
             ]),
-            text: ["Topic \(topic.name), id \(topic.id)"] + table.lines + hindrances
+            text: ["Topic \(topic.name), id \(topic.id)"] + table.lines + notes
                 + topic.partitions.filter { !$0.targetReplicas.isEmpty }.map {
                     "Partition \($0.partition) is on its way to brokers \(idList($0.targetReplicas)):"
                         + " see `millrace partition reassign --status`."
@@ -321,7 +327,7 @@ extension PartitionDescription {
             ("isr", JSONValue(isr)), ("eligibleLeaderReplicas", JSONValue(eligibleLeaderReplicas)),
             ("offlineReplicas", JSONValue(offlineReplicas)),
             ("targetReplicas", JSONValue(targetReplicas)),
-            ("addingReplicas", JSONValue(addingReplicas)),
+            ("addingReplicas", JSONValue(addingReplicas)), ("pinned", .bool(isPinned)),
         ]
     }
 }

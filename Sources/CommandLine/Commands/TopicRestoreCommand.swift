@@ -10,8 +10,8 @@ struct TopicRestoreCommand: AsyncParsableCommand {
         discussion: """
             Without a name and without --all it only shows what brokers have set aside. A restored \
             topic has its id and all records that the best log of each partition has. Its configs are lost: \
-            it keeps records for ever until you set retention.ms or others. Start every broker first: one \
-            that is away may have the newest records.
+            it keeps records for ever until you set retention.ms or others. Internal topics are compacted \
+            as before. Start every broker first: one that is away may have the newest records.
             """)
 
     @Argument(help: "The topic to restore; with --topic-id any name will do.")

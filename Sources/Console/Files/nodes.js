@@ -215,6 +215,7 @@ function drain(page, { id }) {
         topic,
         partition,
         replicas,
+        pinning: "KEEP",
       }));
       for (let first = 0; first < reassignments.length; first += 500) {
         checkResults(

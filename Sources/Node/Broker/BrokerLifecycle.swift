@@ -13,9 +13,10 @@ internal import Synchronization
 /// comes back: it calls the active controller, keeps the time, and tells those who wait.
 ///
 /// All of it runs on the control loop, without tasks and without other threads: neither busy data loops, nor a blocked
-/// disk, nor whatever else the process does can make the broker look dead.
+/// disk, nor whatever else the process does can make the broker look dead. A broker whose data loop has
+/// stalled asks to be fenced instead (C16).
 final class BrokerLifecycle: @unchecked Sendable {
-    // Sendable: the constants are, `membership` is guarded, and all else is touched on `eventLoop` only.
+    // Sendable: the constants are, `membership` and `lastReadiness` are guarded, and all else is touched on `eventLoop` only.
 
     private struct Registration {
         var request: RegistrationRequest
@@ -38,6 +39,7 @@ final class BrokerLifecycle: @unchecked Sendable {
     private let logger: Logger
     // A lock, because the data loops, and whoever stops this broker, look; held for a moment.
     private let membership: Mutex<BrokerMembership>
+    private let lastReadiness = Mutex<ReadinessReport?>(nil)
 
     /// What the next heartbeat or the next try to register waits for.
     private var timer: Scheduled<Void>?
@@ -47,6 +49,8 @@ final class BrokerLifecycle: @unchecked Sendable {
 
     /// Called once on the control loop when this broker has lost its place in the cluster; set before `register`.
     var onFailure: (@Sendable (any Error) -> Void)?
+    /// Called on the control loop for each heartbeat; set before `register`.
+    var makeReport: (() -> BrokerReport)?
 
     /// - Parameter appliedOffset: the end, exclusive, of the metadata this broker acts on; called on
     ///   `eventLoop`.
@@ -75,6 +79,9 @@ final class BrokerLifecycle: @unchecked Sendable {
     var epoch: BrokerEpoch { membership.withLock { $0.epoch } }
 
     var isFenced: Bool { membership.withLock { $0.isFenced } }
+
+    /// Which brokers are ready, by the last heartbeat response; `nil` if the controller's release does not track that.
+    var readiness: ReadinessReport? { lastReadiness.withLock { $0 } }
 
     var standing: BrokerStanding {
         let now = eventLoop.now
@@ -184,11 +191,17 @@ final class BrokerLifecycle: @unchecked Sendable {
             }
         case .sendHeartbeat(let epoch, let wantsShutdown):
             timer?.cancel()
-            let request = HeartbeatRequest(
+            var report = makeReport?()
+            report?.wasReady = readiness?.readyBrokers[nodeID] == epoch
+            var request = HeartbeatRequest(
                 broker: nodeID, epoch: epoch, appliedOffset: appliedOffset(),
-                wantsShutdown: wantsShutdown)
-            controller.heartbeat(request, timeout: heartbeatTimeout) {
-                self.take(.heartbeatAnswered($0))
+                wantsFence: report?.hasStalledLoop ?? false, wantsShutdown: wantsShutdown)
+            request.report = report
+            controller.heartbeat(request, timeout: heartbeatTimeout) { result in
+                if case .success(let reply) = result {
+                    self.lastReadiness.withLock { $0 = reply.readiness }
+                }
+                self.take(.heartbeatAnswered(result))
             }
         case .wait(let time):
             timer?.cancel()

@@ -29,6 +29,7 @@ package final class BrokerNode: Sendable {
     private let measures: NodeMeasures
     private let logger: Logger
     private let dataLoops: MultiThreadedEventLoopGroup
+    private let watchdog: DataLoopWatchdog
     private let controlLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     // Locks, because `start` and `stop` may overlap, and failures come from any thread.
     private let failureHandler = Mutex<(@Sendable (any Error) -> Void)?>(nil)
@@ -45,8 +46,9 @@ package final class BrokerNode: Sendable {
         measures = NodeMeasures(
             configuration, registry: metrics, thresholds: thresholds, logger: logger)
         self.logger = logger
+        watchdog = DataLoopWatchdog(timeout: configuration.brokerStallTimeout)
         dataLoops = MultiThreadedEventLoopGroup(
-            numberOfThreads: max(1, configuration.networkThreads))
+            numberOfThreads: max(1, configuration.networkThreads), metricsDelegate: watchdog)
     }
 
     /// Called when a disk fails or the metadata makes no sense, so that this broker has to stop.
@@ -68,10 +70,11 @@ package final class BrokerNode: Sendable {
         let control = controlLoops.next()
         let data = Array(dataLoops.makeIterator())
         let memory = RequestMemory(limit: configuration.queuedMaxRequestBytes)
-        let parts = try await control.submit { [configuration, measures, logger] in
+        let parts = try await control.submit { [configuration, watchdog, measures, logger] in
             try BrokerParts(
                 configuration: configuration, properties: properties,
-                directories: directories, control: control, data: data, memory: memory,
+                directories: directories, control: control, data: data, watchdog: watchdog,
+                memory: memory,
                 security: security, measures: measures, logger: logger,
                 onFailure: { [weak self] in self?.onFailure?($0) })
         }.get()

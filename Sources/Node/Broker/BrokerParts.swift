@@ -28,6 +28,7 @@ final class BrokerParts: @unchecked Sendable {
     private let peers: BrokerPeers
     private let replicas: ReplicaManager
     private let load: LoadReporter
+    private let checks: BrokerChecks
     private let coordinators: BrokerCoordinators
     private let groups: GroupService
     private let producerIDs: ProducerIDs
@@ -39,6 +40,7 @@ final class BrokerParts: @unchecked Sendable {
     init(
         configuration: NodeConfiguration, properties: MetaProperties,
         directories: LogDirectorySurvey, control: any EventLoop, data: [any EventLoop],
+        watchdog: DataLoopWatchdog,
         memory: RequestMemory, security: NodeSecurity, measures: NodeMeasures, logger: Logger,
         onFailure: @escaping @Sendable (any Error) -> Void
     ) throws {
@@ -92,6 +94,11 @@ final class BrokerParts: @unchecked Sendable {
                 directories.usable.map { ($0.path, $0.properties.directoryID) },
                 uniquingKeysWith: { first, _ in first }),
             send: { controller.reportLoad($0, completion: $1) })
+        checks = BrokerChecks(
+            configuration, metadata: metadata, replicas: replicas, watchdog: watchdog,
+            prober: PeerProber(
+                configuration, clusterID: properties.clusterID, eventLoop: control,
+                credentials: security.credentials, logger: logger), logger: logger)
         lifecycle = BrokerLifecycle(
             configuration: configuration, eventLoop: control, logger: logger,
             controller: controller,
@@ -130,6 +137,7 @@ final class BrokerParts: @unchecked Sendable {
             onFailure(error)
         }
         lifecycle.onFailure = onFailure
+        lifecycle.makeReport = { [checks] in checks.report }
         metadata.onFailure = fail
         metadata.onLeaderChange = { [weak forwarder] in forwarder?.leaderChanged() }
         quorum.onFailure = fail
@@ -156,7 +164,7 @@ final class BrokerParts: @unchecked Sendable {
                 }, standing: standing),
             node: NodeService(
                 clusterID: clusterID, local: local, metadata: metadata, replicas: replicas,
-                load: load, measures: measures,
+                load: load, measures: measures, checks: checks, lifecycle: lifecycle,
                 quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() }),
             partitions: markers.partitions, producerIDs: producerIDs,
             logDirs: LogDirsService(local: local, metadata: metadata, replicas: replicas),
@@ -170,7 +178,12 @@ final class BrokerParts: @unchecked Sendable {
         let services = makeServices()
         var router = Router(services, peers: peers)
         forwarder.register(AdminDoor.methods.map(\.path), in: &router)
-        MonitoringPages.register(makeMonitor(services), in: &router)
+        MonitoringPages.register(makeMonitor(services), in: &router) { [checks] in
+            checks.watchdog.problem.map { .bad(reason: $0) } ?? .good
+        }
+        ProbeHandler.register(
+            clusterID: properties.clusterID, local: configuration.nodeID,
+            epoch: { [lifecycle] in lifecycle.epoch }, in: &router)
         let spread = MetadataSpread(
             local: configuration.nodeID, metadata: metadata, peers: peers, forwarder: forwarder)
         AccessDoor.register(security, spread: spread, in: &router)
@@ -243,7 +256,7 @@ final class BrokerParts: @unchecked Sendable {
         try await applied.futureResult.get()
         // Logs that the image does not know are set aside, so it has to be caught up first.
         try await control.submit {
-            [metadata, replicas, coordinators, lifecycle, load, measures, security] in
+            [metadata, replicas, coordinators, lifecycle, load, checks, measures, security] in
             metadata.subscribe { image, delta in
                 security.authorizer.follow(image.access)
                 if !delta.changedConfigs.isEmpty { measures.follow(image) }
@@ -254,6 +267,7 @@ final class BrokerParts: @unchecked Sendable {
                 replicas.apply(image: image, delta: delta)
             }
             load.start()
+            checks.start()
         }.get()
     }
 
@@ -287,6 +301,7 @@ final class BrokerParts: @unchecked Sendable {
 
     func stop() async {
         try? await control.submit { [load] in load.stop() }.get()
+        try? await control.submit { [checks] in checks.stop() }.get()
         await replicas.stop()
         peers.close()
         try? await control.submit { [forwarder] in forwarder.stop() }.get()

@@ -60,7 +60,7 @@ extension Replica {
 }
 
 extension MetadataImage {
-    /// Whether a stray log may belong to a partition that has no leader, and so must not be deleted (C16).
+    /// Whether a stray log may belong to a partition that has no leader, and so must not be deleted (C19).
     func mayNeed(_ stray: StrayLog) -> Bool {
         guard let topic = topic(named: stray.folder.topic), stray.topicID ?? topic.id == topic.id,
             let state = partition(

@@ -155,7 +155,7 @@ extension ReplicaManager {
         try finish(move, copy, from: source)
     }
 
-    /// Refuses a copy that would fill the target disk, and so take the replicas that are there offline (C16).
+    /// Refuses a copy that would fill the target disk, and so take the replicas that are there offline (C19).
     private func checkFreeSpace(for bytes: Int, on target: ReplicaDisk) throws(LogError) {
         let directory = target.directory
         guard let free = (try? directory.fileSystem.space(at: directory.path))?.free, free < bytes

@@ -46,6 +46,8 @@ extension ChangeDraft {
                 "\(subject) \(isOrAre) offline on \(brokers), for a failed disk or damaged records"
         case .moving: return "\(subject) began to move to other brokers"
         case .moved: return "\(subject) \(hasOrHave) stopped moving"
+        case .pinned: return "\(subject) \(isOrAre) pinned to the present replicas"
+        case .released: return "\(subject) \(isOrAre) no longer pinned"
         case .unclean:
             return "\(subject) \(isOrAre) led by \(brokers), where committed records may be missing"
         case .leaderless: return "\(subject) \(hasOrHave) no leader"
@@ -70,6 +72,7 @@ extension ChangeDraft {
         case .preferred: "as the preferred replica is in sync"
         case .requested: "as an operator asked for it"
         case .restored: "after the metadata were restored"
+        case .leaderUnreachable: "as the other brokers can't reach the former leader"
         // Another part of the sentence tells of these.
         case .replicaOffline, .reassigned, .unclean: nil
         }

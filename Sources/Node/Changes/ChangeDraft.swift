@@ -21,6 +21,8 @@ struct ChangeDraft: Sendable {
         case offline
         case moving
         case moved
+        case pinned
+        case released
         case unclean
         case leaderless
         case elected
@@ -154,6 +156,9 @@ struct ChangeDraft: Sendable {
             note(target.isEmpty ? .moved : .moving, id)
         } else if change.replicas != nil {
             note(.moved, id)
+        }
+        if let isPinned = change.isPinned, change.targetReplicas == nil, change.replicas == nil {
+            note(isPinned ? .pinned : .released, id)
         }
         switch change.leader {
         case .broker(let leader)?:

@@ -28,6 +28,7 @@ extension ActiveController {
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
         let problem = leadership.state.balanceProblem(now: now)
         giveUpMoves(of: leadership, now: now)
+        maintainInternalTopics(of: leadership, now: now)
         guard let problem, now >= leadership.nextBalance else { return }
         leadership.isBalancing = true
         let epoch = leadership.epoch
@@ -65,14 +66,33 @@ extension ActiveController {
         }
     }
 
+    private func maintainInternalTopics(of leadership: Leadership, now: MonotonicTime) {
+        if let result = leadership.state.repairInternalConfigs() {
+            logger.warning(
+                "internal topics were not compacted, and are from now on",
+                metadata: ["topics": "\(result.reply.joined(separator: ", "))"])
+            propose(result)
+        } else if let result = leadership.state.growInternalTopics(now: now) {
+            logger.info(
+                "internal topics get more replicas",
+                metadata: ["partitions": "\(result.reply.count)"])
+            propose(result)
+        }
+    }
+
+    /// For a decision that is made again if it gets lost.
+    private func propose(_ result: ControllerResult<some Sendable>) {
+        submit { _, _ in
+            result
+        } completion: { _ in
+        }
+    }
+
     private func giveUpMoves(of leadership: Leadership, now: MonotonicTime) {
         guard let result = leadership.state.giveUpMoves(now: now) else { return }
         logger.info(
             "partitions stay where they were, as a broker that was to get them can't take them",
             metadata: ["count": "\(result.reply.count { $0.refusal == nil })"])
-        submit { _, _ in
-            result
-        } completion: { _ in
-        }
+        propose(result)
     }
 }

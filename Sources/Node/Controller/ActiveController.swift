@@ -265,12 +265,16 @@ final class ActiveController: QuorumListener, @unchecked Sendable {
         }
     }
 
-    /// Gives leaderships back to preferred replicas, when nothing else is going on.
+    /// Takes leaderships from unreachable brokers, or else gives some back to preferred replicas, when nothing else is
+    /// going on.
     func balanceLeaders(limit: Int) {
         eventLoop.preconditionInEventLoop()
         guard let leadership, !leadership.isDeciding, let log = log() else { return }
         leadership.state.advance(to: log.logEndOffset, epoch: leadership.epoch)
-        let result = leadership.state.balanceLeaders(limit: limit, now: SystemClock.now)
+        var result = leadership.state.replaceUnreachableLeaders(limit: limit)
+        if result.isEmpty {
+            result = leadership.state.balanceLeaders(limit: limit, now: SystemClock.now)
+        }
         if !result.isEmpty { perform(result) { _ in } }
     }
 

@@ -18,7 +18,9 @@ extension AdminService {
     func describeNode() -> NodeDescription {
         NodeDescription(
             clusterID: clusterID, id: local, quorum: quorum.view(), image: controller.committed,
-            problems: quorum.problems + processProblems())
+            problems: quorum.problems
+                + (controller.leadership?.state.problems(now: SystemClock.now) ?? [])
+                + processProblems())
     }
 
     func unregisterBroker(_ broker: NodeID, _ call: ServiceCall<Void>) {

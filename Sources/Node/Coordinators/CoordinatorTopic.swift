@@ -59,15 +59,20 @@ final class CoordinatorTopic: Sendable {
     }
 }
 
+extension NodeConfiguration {
+    /// The replicas that internal topics are to have; `nil` where nothing is configured.
+    func internalReplicationFactor(in image: MetadataImage) -> Int? {
+        self.offsetsTopicReplicationFactor
+            ?? image.settings(of: .clusterDefault, node: self).defaultReplicationFactor
+    }
+}
+
 extension NewTopic {
     /// An internal topic as this broker's configuration wants it.
     static func coordinators(
         _ name: String, _ configuration: NodeConfiguration, _ image: MetadataImage
     ) -> NewTopic {
-        let wanted =
-            configuration.offsetsTopicReplicationFactor
-            ?? image.settings(of: .clusterDefault, node: configuration).defaultReplicationFactor
-            ?? 0
+        let wanted = configuration.internalReplicationFactor(in: image) ?? 0
         var configs = [
             Settings.all.segmentBytes.name: String(configuration.offsetsTopicSegmentBytes)
         ]

@@ -8,11 +8,12 @@ extension AdminDoor {
             (
                 request: WireAlterPartitionReassignmentsRequest, admin,
                 call: ServiceCall<[ReassignmentOutcome]>
-            ) in
-            let wishes = request.reassignments.map { wish in
+            ) throws(Failure) in
+            let wishes = try request.reassignments.map { wish throws(Failure) in
                 ReassignmentRequest(
                     topic: wish.topic, partition: wish.partition,
-                    replicas: wish.replicas.map { NodeID($0) })
+                    replicas: wish.replicas.map { NodeID($0) },
+                    pinning: try ReassignmentRequest.Pinning(wish.pinning))
             }
             admin.reassign(wishes, validateOnly: request.validateOnly, call)
         } answer: { outcomes in
@@ -50,6 +51,19 @@ extension AdminDoor {
             return answer
         },
     ]
+}
+
+extension ReassignmentRequest.Pinning {
+    fileprivate init(_ wire: WireAlterPartitionReassignmentsRequest.Pinning) throws(Failure) {
+        switch wire {
+        case .pin: self = .pin
+        case .keep: self = .keep
+        case .release: self = .release
+        case .UNRECOGNIZED(let number):
+            throw Failure(
+                .invalidRequest, "there is no pinning \(number); use PIN, KEEP or RELEASE")
+        }
+    }
 }
 
 extension ElectionRequest {

@@ -84,6 +84,40 @@ extension HeartbeatRequest {
             broker: NodeID(wire.brokerID), epoch: BrokerEpoch(wire.brokerEpoch),
             appliedOffset: Offset(wire.appliedOffset), wantsFence: wire.wantFence,
             wantsShutdown: wire.wantShutdown)
+        if wire.hasReport { report = BrokerReport(wire.report) }
+    }
+}
+
+extension BrokerReport {
+    fileprivate init(_ wire: WireBrokerReport) {
+        self.init()
+        for probe in wire.probes {
+            probes[NodeID(probe.brokerID)] = Probe(
+                epoch: BrokerEpoch(probe.brokerEpoch), isReached: probe.isReached)
+        }
+        wasReady = wire.wasReady
+        hasStalledLoop = wire.hasStalledLoop_p
+        if wire.internalReplicationFactor > 0 {
+            internalReplicationFactor = Int(wire.internalReplicationFactor)
+        }
+        if wire.internalSegmentBytes > 0 { internalSegmentBytes = Int(wire.internalSegmentBytes) }
+    }
+}
+
+extension WireBrokerReport {
+    fileprivate init(_ report: BrokerReport) {
+        self.init()
+        probes = report.probes.sorted { $0.key < $1.key }.map { id, result in
+            var probe = Probe()
+            probe.brokerID = id.rawValue
+            probe.brokerEpoch = result.epoch.rawValue
+            probe.isReached = result.isReached
+            return probe
+        }
+        wasReady = report.wasReady
+        hasStalledLoop_p = report.hasStalledLoop
+        internalReplicationFactor = Int32(clamping: report.internalReplicationFactor ?? 0)
+        internalSegmentBytes = Int32(clamping: report.internalSegmentBytes ?? 0)
     }
 }
 
@@ -95,6 +129,7 @@ extension WireHeartbeatRequest {
         appliedOffset = request.appliedOffset.rawValue
         wantFence = request.wantsFence
         wantShutdown = request.wantsShutdown
+        if let sent = request.report { report = WireBrokerReport(sent) }
     }
 }
 
@@ -103,6 +138,10 @@ extension HeartbeatReply {
         self.init(
             isFenced: wire.isFenced, isCaughtUp: wire.isCaughtUp,
             shouldShutDown: wire.shouldShutDown)
+        guard wire.hasReadiness else { return }
+        var ready: [NodeID: BrokerEpoch] = [:]
+        for (id, epoch) in wire.readiness.readyBrokers { ready[NodeID(id)] = BrokerEpoch(epoch) }
+        readiness = ReadinessReport(readyBrokers: ready, reason: wire.readiness.reason)
     }
 }
 
@@ -112,6 +151,11 @@ extension WireHeartbeatResponse {
         isFenced = reply.isFenced
         isCaughtUp = reply.isCaughtUp
         shouldShutDown = reply.shouldShutDown
+        guard let report = reply.readiness else { return }
+        readiness.reason = report.reason
+        for (id, epoch) in report.readyBrokers {
+            readiness.readyBrokers[id.rawValue] = epoch.rawValue
+        }
     }
 }
 

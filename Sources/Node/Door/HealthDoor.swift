@@ -45,7 +45,7 @@ struct HealthDoor: Sendable {
             + own.brokers.map { broker in
                 WireNodeHealth(
                     broker.id, role: "broker", reports[broker.id],
-                    safety: quorum == nil ? nil : image.safetyOfStop(of: NodeID(broker.id)))
+                    safety: quorum == nil ? nil : node.safetyOfStop(of: NodeID(broker.id)))
             }
         let summary =
             quorum.map { summarize(answer.nodes, own.brokers, partitions, $0) }

@@ -59,6 +59,7 @@ extension WireTopicMetadata {
             partition.isr = state.isr.map(\.rawValue)
             partition.targetReplicas = state.targetReplicas.map(\.rawValue)
             partition.addingReplicas = state.addingReplicas.map(\.rawValue)
+            partition.pinned = state.isPinned
             partition.eligibleLeaderReplicas = state.eligibleLeaderReplicas.map(\.rawValue)
             partition.offlineReplicas = state.replicas.compactMap { replica in
                 let serves = live.contains(replica) && !state.offlineReplicas.contains(replica)

@@ -41,6 +41,15 @@ final class BrokerMonitor: Monitor {
     func readiness() async -> HealthVerdict { readinessNow }
 
     private var readinessNow: HealthVerdict {
+        let membership = self.membership
+        guard membership == .good, let readiness = lifecycle.readiness,
+            readiness.readyBrokers[configuration.nodeID] == nil
+        else { return membership }
+        return .bad(reason: readiness.reason)
+    }
+
+    /// Whether this broker is unfenced, and in contact with the active controller.
+    private var membership: HealthVerdict {
         let standing = lifecycle.standing
         if lifecycle.hasEnded { return .bad(reason: "the broker is stopping") }
         if standing.isFenced {
@@ -59,10 +68,11 @@ final class BrokerMonitor: Monitor {
 
     func safetyOfStop() async -> HealthVerdict {
         // What this broker knows of others may be old.
-        if !lifecycle.isFenced, case .bad(let reason) = readinessNow {
+        if !lifecycle.isFenced, case .bad(let reason) = membership {
             return .bad(reason: "it is not known who else is in sync: " + reason)
         }
-        return metadata.current.safetyOfStop(of: configuration.nodeID)
+        return metadata.current.safetyOfStop(
+            of: configuration.nodeID, ready: lifecycle.readiness?.readyBrokers)
     }
 
     func measure(into samples: inout MetricSamples) async {

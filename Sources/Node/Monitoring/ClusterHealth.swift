@@ -36,8 +36,11 @@ struct ClusterHealth: Sendable, Equatable {
 
 extension MetadataImage {
     /// Whether all partitions keep the in-sync replicas that `acks=all` writes need when `broker` stops.
-    func safetyOfStop(of broker: NodeID) -> HealthVerdict {
+    ///
+    /// - Parameter ready: the epochs of the brokers that count (C16); `nil` to count all.
+    func safetyOfStop(of broker: NodeID, ready: [NodeID: BrokerEpoch]? = nil) -> HealthVerdict {
         var needed: [String] = []
+        var awaited: Set<NodeID> = []
         for id in partitions(on: broker).sorted() {
             guard let topic = topics[id.topic], let state = partition(id) else { continue }
             let minimum = minInSyncReplicas(topic: topic.name, replicas: state.replicas.count)
@@ -45,8 +48,18 @@ extension MetadataImage {
             let isNeeded =
                 state.isr.contains(broker) ? state.isr.count <= minimum : state.isr.isEmpty
             if isNeeded { needed.append("\(topic.name)-\(id.partition)") }
+            guard let ready, state.isr.contains(broker) else { continue }
+            let unready = state.isr.filter { $0 != broker && ready[$0] != brokers[$0]?.epoch }
+            if state.isr.count - unready.count <= minimum { awaited.formUnion(unready) }
         }
-        guard !needed.isEmpty else { return .good }
+        guard !needed.isEmpty else {
+            guard !awaited.isEmpty else { return .good }
+            let ids = awaited.sorted().map { "\($0)" }.joined(separator: ", ")
+            return .bad(
+                reason:
+                    "without broker \(broker), min.insync.replicas would depend on broker \(ids), "
+                    + "which is not ready; wait for that, and see its /readyz for the reason")
+        }
         let shown = needed.prefix(3).joined(separator: ", ")
         return .bad(
             reason: "\(counted(needed.count, "partition")) "

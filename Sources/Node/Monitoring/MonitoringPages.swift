@@ -6,9 +6,12 @@ internal import Telemetry
 /// The pages by which a node is watched: `/metrics` for Prometheus, and three that say with their status whether
 /// something is so, as load balancers and Kubernetes ask it.
 enum MonitoringPages {
-    static func register(_ monitor: any Monitor, in router: inout Router) {
-        // This page checks nothing: any answer shows that the process is alive.
-        router.page("/healthz") { $0.respond(.good) }
+    /// - Parameter liveness: bad only if the process should be restarted.
+    static func register(
+        _ monitor: any Monitor, in router: inout Router,
+        liveness: @escaping @Sendable () -> HealthVerdict = { .good }
+    ) {
+        router.page("/healthz") { $0.respond(liveness()) }
         register("/readyz", in: &router) { await monitor.readiness() }
         register("/safe-to-stop", in: &router) { await monitor.safetyOfStop() }
         router.page("/metrics") { call in

@@ -13,13 +13,20 @@ struct NodeService: Sendable {
     let replicas: ReplicaManager
     let load: LoadReporter
     let measures: NodeMeasures
+    let checks: BrokerChecks
+    let lifecycle: BrokerLifecycle
     /// The quorum as this broker sees it.
     let quorum: @Sendable () async throws -> QuorumView
 
     func describe() async throws -> NodeDescription {
         NodeDescription(
             clusterID: clusterID, id: local, quorum: try await quorum(), image: metadata.current,
-            problems: problems, disks: try await disks())
+            problems: try await checks.problems() + problems, disks: try await disks())
+    }
+
+    /// Whether `broker` may be stopped, by this broker's metadata and the readiness that it was last sent.
+    func safetyOfStop(of broker: NodeID) -> HealthVerdict {
+        metadata.current.safetyOfStop(of: broker, ready: lifecycle.readiness?.readyBrokers)
     }
 
     private func disks() async throws -> [DiskDescription] {

@@ -1,0 +1,117 @@
+internal import Configuration
+internal import Controller
+internal import Essentials
+internal import HashTreeCollections
+internal import Logging
+internal import Metadata
+internal import NIOCore
+
+/// Checks periodically that this broker's data loops, its peers and their copies make progress.
+///
+/// The results go to the controller with each heartbeat, and into `DescribeNode`. Neither waits for a data loop.
+///
+/// `@unchecked Sendable`: all state is touched on the control loop only.
+final class BrokerChecks: @unchecked Sendable {
+    private static let interval = Duration.milliseconds(500)
+    private static let copyCheckInterval = Duration.seconds(5)
+
+    let watchdog: DataLoopWatchdog
+    private let configuration: NodeConfiguration
+    private let metadata: BrokerMetadata
+    private let replicas: ReplicaManager
+    private let prober: PeerProber
+    private let logger: Logger
+    private var timer: RepeatedTask?
+    private var isStopped = false
+    private var wasStalled = false
+    private var copies = StalledCopies()
+    /// `nil` while the data loops are being asked.
+    private var nextCopyCheck: MonotonicTime? = .zero
+
+    init(
+        _ configuration: NodeConfiguration, metadata: BrokerMetadata, replicas: ReplicaManager,
+        watchdog: DataLoopWatchdog, prober: PeerProber, logger: Logger
+    ) {
+        self.configuration = configuration
+        self.metadata = metadata
+        self.replicas = replicas
+        self.watchdog = watchdog
+        self.prober = prober
+        self.logger = logger
+    }
+
+    private var control: any EventLoop { replicas.controlLoop }
+
+    func start() {
+        control.preconditionInEventLoop()
+        guard !isStopped else { return }
+        timer = control.scheduleRepeatedTask(
+            initialDelay: .zero, delay: .nanoseconds(Self.interval.nanoseconds)
+        ) { [weak self] _ in self?.check() }
+    }
+
+    func stop() {
+        control.preconditionInEventLoop()
+        isStopped = true
+        timer?.cancel()
+        timer = nil
+        prober.stop()
+    }
+
+    /// What the next heartbeat reports; on the control loop.
+    var report: BrokerReport {
+        var report = BrokerReport()
+        report.probes = prober.results
+        report.hasStalledLoop = watchdog.stalledLoops > 0
+        report.internalReplicationFactor = configuration.internalReplicationFactor(
+            in: metadata.current)
+        report.internalSegmentBytes = configuration.offsetsTopicSegmentBytes
+        return report
+    }
+
+    /// Findings for `millrace cluster health`; from any thread.
+    func problems() async throws -> [String] {
+        try await control.submit { self.currentProblems }.get()
+    }
+
+    private var currentProblems: [String] {
+        let (now, image) = (SystemClock.now, metadata.current)
+        var problems = prober.problems(now: now)
+        if let stall = watchdog.problem { problems.append(stall) }
+        for (broker, partitions) in copies.stalled(now: now) {
+            problems.append(
+                "the reassignment of \(image.names(of: partitions)) is stuck: the copies on broker "
+                    + "\(broker) have come no closer for \(StalledCopies.timeout.components.seconds) s; "
+                    + "check the throttle in `millrace partition reassign --status`, or --cancel")
+        }
+        return problems
+    }
+
+    private func check() {
+        let (now, image) = (SystemClock.now, metadata.current)
+        watchdog.check(replicas.shards.map(\.eventLoop), interval: Self.interval)
+        let stall = watchdog.problem
+        if let stall, !wasStalled { logger.error("\(stall)") }
+        if stall == nil, wasStalled { logger.notice("all data event loops make progress again") }
+        wasStalled = stall != nil
+        prober.probe(image.activeBrokers, now: now)
+        checkCopies(image, now: now)
+    }
+
+    private func checkCopies(_ image: MetadataImage, now: MonotonicTime) {
+        guard !image.reassigned.isEmpty else { return copies.update([:], now: now) }
+        guard let due = nextCopyCheck, due <= now else { return }
+        nextCopyCheck = nil
+        let shares = replicas.shards.map { shard in
+            shard.eventLoop.submit { shard.copyLags(of: image.reassigned) }
+        }
+        EventLoopFuture.whenAllSucceed(shares, on: control).whenSuccess { [self] shares in
+            var lags: StalledCopies.Lags = [:]
+            for share in shares {
+                lags.merge(share) { known, more in known.merging(more) { $1 } }
+            }
+            copies.update(lags, now: now)
+            nextCopyCheck = now + Self.copyCheckInterval
+        }
+    }
+}
