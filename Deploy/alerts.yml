@@ -100,7 +100,7 @@ groups:
           summary: "{{ $labels.instance }} can't write to {{ $labels.path }}."
           description: >-
             The disk is full or has failed: `millrace cluster` says which. Free some space there, and the broker goes on
-            by itself; replace a broken disk, and start the broker again.
+            by itself. It also reopens a failed directory once the disk works; replace a broken disk, and start the broker again.
       - alert: MillraceDiskFillsUp
         expr: millrace_log_directory_full_in_seconds < 86400
         for: 15m

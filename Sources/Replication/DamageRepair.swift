@@ -37,6 +37,12 @@ package struct DamageRepair: Equatable, Sendable {
         case cut(from: NodeID)
     }
 
+    /// Whether no other replica could ever be elected cleanly, so that waiting for one gains nothing.
+    package var isOnlyCandidate: Bool {
+        isKnown && assignment.leader == nil
+            && assignment.isr + assignment.eligibleLeaderReplicas == [local]
+    }
+
     package var verdict: Verdict {
         guard isKnown, let leader = assignment.leader, leader != local,
             !assignment.isr.contains(local), !assignment.eligibleLeaderReplicas.contains(local),

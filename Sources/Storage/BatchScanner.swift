@@ -17,6 +17,10 @@ struct BatchScanner {
     private let end: Int
     /// Whether all bytes are read and their checksums compared, or only the headers.
     private let checksCRC: Bool
+    /// The checksums of batches that end below this offset are not compared.
+    ///
+    /// A batch that ends exactly there is checked, so that a corrupt length is always found below the offset.
+    var checksCRCFrom = Offset(0)
     /// Whether to wait for the disk, or to fail with `FileError.wouldWait`.
     private var waits: Bool
     /// What each batch has to be like; `nil` for tools, which read any file.
@@ -64,7 +68,7 @@ struct BatchScanner {
                 .incomplete(needed: header.totalSize, available: end - position),
                 position: position)
         }
-        if checksCRC {
+        if checksCRC, checksCRCFrom == 0 || header.nextOffset >= checksCRCFrom {
             guard let crc = try checksum(of: header) else {
                 return .flaw(
                     .incomplete(needed: header.totalSize, available: 0), position: position)

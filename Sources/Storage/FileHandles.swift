@@ -162,6 +162,9 @@ package struct LimitedFileSystem: FileSystem {
     }
 
     package func size(of path: String) throws(FileError) -> Int? { try base.size(of: path) }
+    package func modificationTime(of path: String) throws(FileError) -> Int64? {
+        try base.modificationTime(of: path)
+    }
     package func contents(of directory: String) throws(FileError) -> [String] {
         try withRoom { () throws(FileError) in try base.contents(of: directory) }
     }

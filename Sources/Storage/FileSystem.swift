@@ -7,6 +7,8 @@ package protocol FileSystem: Sendable {
     func open(_ path: String, _ mode: FileMode) throws(FileError) -> any File
     /// The bytes in the regular file at `path`; `nil` when nothing is there.
     func size(of path: String) throws(FileError) -> Int?
+    /// When the file at `path` was last written, in milliseconds since 1970; `nil` if that is not known.
+    func modificationTime(of path: String) throws(FileError) -> Int64?
     /// The names in a directory, sorted; `.` and `..` are left out.
     func contents(of directory: String) throws(FileError) -> [String]
     func isDirectory(_ path: String) throws(FileError) -> Bool
@@ -53,6 +55,7 @@ package struct FileSystemSpace: Hashable, Sendable {
 
 extension FileSystem {
     package func space(at path: String) throws(FileError) -> FileSystemSpace? { nil }
+    package func modificationTime(of path: String) throws(FileError) -> Int64? { nil }
 }
 
 /// How a file is opened.
@@ -159,6 +162,11 @@ package struct FileError: Error, Hashable, Sendable {
         return !isOfLostFile
             && ["write", "truncate", "rename", "remove", "make the directory"].contains(operation)
     }
+    /// Whether a file that exists could not be read. That says nothing about its bytes, and a retry may succeed.
+    var isUnreadable: Bool {
+        ["read", "open", "look at", "list"].contains(operation) && isOfOneDisk && !isOfLostFile
+            && ![ENOTDIR, EISDIR, ELOOP, EROFS].contains(code)
+    }
     /// Whether the process, or the system, has as many files open as it may: that passes.
     package var isOutOfDescriptors: Bool { code == EMFILE || code == ENFILE }
 
@@ -259,20 +267,15 @@ extension File {
         }.get()
     }
 
-    /// Whether nothing but zeros follows from `position` on; not if the disk does not give that back.
+    /// Whether nothing but zeros follows from `position` on.
     func hasOnlyZeros(from position: Int) throws(FileError) -> Bool {
         var position = position
         var window = [UInt8](repeating: 0, count: 1 << 16)
-        do throws(FileError) {
-            while true {
-                let count = try read(intoArray: &window, at: position)
-                if count == 0 { return true }
-                guard window[..<count].allSatisfy({ $0 == 0 }) else { return false }
-                position += count
-            }
-        } catch {
-            guard error.code == EIO else { throw error }
-            return false
+        while true {
+            let count = try read(intoArray: &window, at: position)
+            if count == 0 { return true }
+            guard window[..<count].allSatisfy({ $0 == 0 }) else { return false }
+            position += count
         }
     }
 

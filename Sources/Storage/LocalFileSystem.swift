@@ -20,7 +20,9 @@ package struct LocalFileSystem: FileSystem {
             case .readWrite: O_RDWR
             case .create: O_RDWR | O_CREAT | O_TRUNC
             }
-        let descriptor = try call("open", path) { Glibc.open(path, flags | O_CLOEXEC, 0o644) }
+        let descriptor = try call(mode == .create ? "create" : "open", path) {
+            Glibc.open(path, flags | O_CLOEXEC, 0o644)
+        }
         return LocalFile(descriptor: descriptor, path: path)
     }
 
@@ -30,6 +32,12 @@ package struct LocalFileSystem: FileSystem {
             throw FileError("use as a file", path, code: EISDIR)
         }
         return Int(status.st_size)
+    }
+
+    package func modificationTime(of path: String) throws(FileError) -> Int64? {
+        guard let time = try status(of: path)?.st_mtim, time.tv_sec > 0, time.tv_sec < 1 << 40
+        else { return nil }
+        return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
     }
 
     package func isDirectory(_ path: String) throws(FileError) -> Bool {

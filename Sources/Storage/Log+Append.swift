@@ -134,6 +134,8 @@ extension Log {
         epochs.removeAll()
         do throws(LogError) {
             let range = try append(batches, headers)
+            // Recovery takes a bad batch below the log start for corruption, so this one must not be torn.
+            try health.watch { () throws(FileError) in try segment.open().sync() }
             try io { () throws(FileError) in try empty.remove() }
             directoryChanges.made += 1
             epochsChanged(from: -1)

@@ -11,8 +11,7 @@ extension Log {
         try checkMayTruncate()
         refusal = .damaged(at: offset)
         try health.watch { () throws(FileError) in
-            _ = try fileSystem.open("\(directory)/\(LogRecovery.damageMarker)", .create)
-            try fileSystem.syncDirectory(directory)
+            try DamageMarker(logEndOffset: logEndOffset).write(in: directory, fileSystem)
         }
     }
 
@@ -20,8 +19,7 @@ extension Log {
     package func markSound() throws(LogError) {
         guard case .damaged? = refusal else { return }
         try health.watch { () throws(FileError) in
-            try fileSystem.remove("\(directory)/\(LogRecovery.damageMarker)")
-            try fileSystem.syncDirectory(directory)
+            try DamageMarker.remove(in: directory, fileSystem)
         }
         refusal = nil
     }
@@ -29,19 +27,25 @@ extension Log {
     /// Makes a search for where reading can go on behind the batch with the record at `offset`, which is
     /// damaged; to be performed on any thread.
     ///
-    /// Behind a batch that does not even tell where it ends, that is where the next segment starts.
-    package func searchBehind(_ offset: Offset) -> @Sendable () -> Offset {
+    /// Behind a batch that does not even tell where it ends, that is where the next segment starts. The search
+    /// returns `nil` if a read fails, which must not make good records count as corrupt (S15).
+    package func searchBehind(_ offset: Offset) -> @Sendable () -> Offset? {
         let index = segmentIndex(for: offset)
         let (path, size) = (segments[index].path, segments[index].size)
         let end = index + 1 < segments.count ? segments[index + 1].baseOffset : logEndOffset
         return { [fileSystem] in
-            guard let file = try? fileSystem.open(path, .readOnly) else { return end }
-            var scanner = BatchScanner(file, from: 0, to: size, checksCRC: false, window: 1 << 16)
-            while case .batch(let header, _)? = try? scanner.next() {
-                if header.baseOffset > offset { return min(header.baseOffset, end) }
-                if header.nextOffset > offset { return min(header.nextOffset, end) }
+            do throws(FileError) {
+                let file = try fileSystem.open(path, .readOnly)
+                var scanner = BatchScanner(
+                    file, from: 0, to: size, checksCRC: false, window: 1 << 16)
+                while case .batch(let header, _) = try scanner.next() {
+                    if header.baseOffset > offset { return min(header.baseOffset, end) }
+                    if header.nextOffset > offset { return min(header.nextOffset, end) }
+                }
+                return end
+            } catch {
+                return error.isOfLostFile ? end : nil
             }
-            return end
         }
     }
 

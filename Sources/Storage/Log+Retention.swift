@@ -1,4 +1,5 @@
 package import Essentials
+import Records
 
 /// Which records of a log may be removed, by their age or by the size of the log.
 package struct RetentionPolicy: Sendable, Hashable {
@@ -54,8 +55,9 @@ package struct RetentionSurvey: Sendable {
 
     /// Where the log is to start by `policy`; `nil` if all of it stays.
     ///
-    /// A segment goes by age when the newest record in it is too old, and none is left before it. One
-    /// without any timestamp goes with the next that has one. May read the indexes of segments.
+    /// A segment goes by age when the newest record in it is too old, and none is left before it. A
+    /// segment without any timestamp is as old as its file's modification time, as in Kafka. May read the
+    /// indexes of segments.
     ///
     /// - Parameter now: milliseconds since 1970.
     package mutating func start(
@@ -65,10 +67,14 @@ package struct RetentionSurvey: Sendable {
         if let maxAge = policy.maxAge {
             for index in items.indices {
                 let newest = try maxTimestamp(of: index)
-                guard newest >= 0 else { continue }
-                let (age, overflow) = now.subtractingReportingOverflow(newest)
-                guard !overflow, age > 0, .milliseconds(age) > maxAge else { break }
-                obsolete = index + 1
+                let time = newest >= 0 ? newest : try modificationTime(of: index) ?? now
+                let (age, overflow) = now.subtractingReportingOverflow(time)
+                if !overflow, age > 0, .milliseconds(age) > maxAge {
+                    obsolete = index + 1
+                    continue
+                }
+                // A segment that compaction has emptied has a new file, and must not hold back later ones.
+                guard newest < 0, try !hasRecords(index) else { break }
             }
         }
         if let minBytes = policy.minBytes {
@@ -85,14 +91,34 @@ package struct RetentionSurvey: Sendable {
 
     private mutating func maxTimestamp(of index: Int) throws(LogError) -> Int64 {
         if let known = items[index].maxTimestamp { return known }
-        let item = items[index]
-        // Of its own: the log's segment belongs to the log's owner.
-        let segment = Segment(
-            baseOffset: item.baseOffset, directory: directory, size: item.size,
-            durableSize: item.size, fileSystem: fileSystem, interval: interval)
-        let found = try segment.readMaxTimestamp()
+        let found = try segment(index).readMaxTimestamp()
         items[index].maxTimestamp = found
         return found
+    }
+
+    private func modificationTime(of index: Int) throws(LogError) -> Int64? {
+        try io { () throws(FileError) in try fileSystem.modificationTime(of: segment(index).path) }
+    }
+
+    /// Whether the segment holds anything but empty batches.
+    private func hasRecords(_ index: Int) throws(LogError) -> Bool {
+        let segment = self.segment(index)
+        var scanner = try segment.scanner(from: segment.start, checksCRC: false, window: 4_096)
+        while true {
+            switch try io({ () throws(FileError) in try scanner.next() }) {
+            case .batch(let header, _): if header.recordCount > 0 { return true }
+            case .flaw: return true
+            case .end: return false
+            }
+        }
+    }
+
+    /// A copy for this thread: the log's segment belongs to the log's owner.
+    private func segment(_ index: Int) -> Segment {
+        let item = items[index]
+        return Segment(
+            baseOffset: item.baseOffset, directory: directory, size: item.size,
+            durableSize: item.size, fileSystem: fileSystem, interval: interval)
     }
 }
 
@@ -155,6 +181,20 @@ package struct RetiredSegments: Sendable {
 /// First `survey`, on any thread `RetentionSurvey.start`; or any other new start. Then `prepareStart`,
 /// on any thread `LogStartTicket.perform`; then `completeStart`, and on any thread what that returns.
 extension Log {
+    /// Rolls the active segment after `segment.ms` if its first batch has no timestamp.
+    ///
+    /// Appends roll by timestamps, so such a segment would stay active until it is full, and every append
+    /// would renew its modification time. As in Kafka, the age starts again after a restart.
+    /// - Parameter now: milliseconds since 1970.
+    package func rollByWallClock(now: Int64) throws(LogError) {
+        guard let maxAge = config.segmentAge, active.isAppendable,
+            let first = active.notedFirstTimestamp, first < 0
+        else { return }
+        let since = active.untimedSince ?? now
+        active.untimedSince = since
+        if CompactionSurvey.age(of: since, now) > maxAge { try roll() }
+    }
+
     /// The segments that lie below `limit`, which is committed; also the one that is written, if all of
     /// it does.
     package func survey(below limit: Offset) -> RetentionSurvey {

@@ -34,6 +34,9 @@ extension Log {
             startBeingNoted = nil
         }
         recent.truncate(to: end)
+        // Before the files change: if that fails halfway, `abandon` must not expect the old records.
+        logEndOffset = end
+        durableOffset = min(durableOffset, end)
         do throws(LogError) {
             try io { () throws(FileError) in try producers.prepareCut(to: end) }
             try removeSegments(after: number)
@@ -41,8 +44,6 @@ extension Log {
         } catch {
             throw goOffline(error)
         }
-        logEndOffset = end
-        durableOffset = min(durableOffset, end)
         epochs.truncate(to: end)
         lastBatchEpoch = end > logStartOffset ? epochs.epoch(at: end + -1) : .none
         do throws(LogError) {
@@ -192,8 +193,7 @@ extension Log {
             // At once: what the file says of the old records would be believed of those that come next.
             try files.writeEpochs(epochs.encoded, version: epochsVersion)
             guard refusal != nil else { return }
-            try fileSystem.remove("\(directory)/\(LogRecovery.damageMarker)")
-            try fileSystem.syncDirectory(directory)
+            try DamageMarker.remove(in: directory, fileSystem)
         } catch {
             throw goOffline(.io(error))
         }

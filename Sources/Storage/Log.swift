@@ -33,6 +33,8 @@ package final class Log {
     /// The file of the epochs confirms it, unless the log was marked as damaged: the file may have it from
     /// that header.
     package let unconfirmedEpoch: LeaderEpoch?
+    /// Whether recovery ended at a failed read, and has not checked the rest.
+    let wasOpenedUnreadable: Bool
     /// Whether there was a file with epochs when the log was opened.
     private let hadEpochFile: Bool
     /// Counts the changes of `epochs`.
@@ -82,6 +84,7 @@ package final class Log {
         segments = recovery.segments
         epochs = recovery.epochs
         hadEpochFile = recovery.hasEpochFile
+        wasOpenedUnreadable = recovery.report.readError != nil
         producers = recovery.producers
         // A log that was closed before anything was written to it was not made durable; see `isUnwritten`.
         let isDurable =
@@ -131,21 +134,39 @@ package final class Log {
         try open(
             at: directory, config: config, fileSystem: fileSystem,
             afterCleanShutdown: afterCleanShutdown, isNew: isNew, isSynced: isSynced, closed: nil,
-            checkpoint: checkpoint, store: store, health: health)
+            checkpoint: checkpoint, store: store, health: health, options: RecoveryOptions())
     }
 
     /// - Parameter closed: what the log was when it was closed, if nothing has been changed since.
     static func open(
         at directory: String, config: LogConfig, fileSystem: any FileSystem,
         afterCleanShutdown: Bool, isNew: Bool, isSynced: Bool, closed: ClosedLog?,
-        checkpoint: LogCheckpoint, store: (any LogCheckpointStore)?, health: StorageHealth
+        checkpoint: LogCheckpoint, store: (any LogCheckpointStore)?, health: StorageHealth,
+        options: RecoveryOptions
     ) throws(LogError) -> (Log, RecoveryReport) {
         try health.check()
+        var abandoned = options.abandoned
+        var checkpoint = checkpoint
+        // Raises the floor: recovery must find what was known to be durable, and may not truncate it.
+        checkpoint.highWatermark = max(checkpoint.highWatermark, abandoned?.durableEnd ?? 0)
+        let isSynced = (isSynced || afterCleanShutdown) && abandoned == nil
         var recovery = LogRecovery(
             directory: directory, config: config, fileSystem: fileSystem, checkpoint: checkpoint,
-            isClean: afterCleanShutdown, isNew: isNew, isSynced: isSynced || afterCleanShutdown)
+            isClean: afterCleanShutdown, isNew: isNew, isSynced: isSynced)
         do throws(LogError) {
-            try recovery.run(closed: closed)
+            do throws(LogError) {
+                try abandoned?.rewriteKeptRecords(in: directory, fileSystem)
+                try recovery.run(closed: closed)
+            } catch {
+                guard error.isUnreadable, !options.failsIfUnreadable else { throw error }
+                // The unsynced records may not have been rewritten.
+                abandoned?.keepsUnsynced = false
+                recovery = LogRecovery(
+                    directory: directory, config: config, fileSystem: fileSystem,
+                    checkpoint: checkpoint, isClean: false, isSynced: isSynced)
+                recovery.locatesUnreadable = true
+                try recovery.run()
+            }
         } catch {
             throw health.noting(error)
         }
@@ -160,7 +181,14 @@ package final class Log {
             log.compactedTo = nil
             _ = try store?.noteCompacted(log.folder, to: nil, generation: log.generation)
         }
-        return (log, recovery.report)
+        var report = recovery.report
+        if let abandoned, !abandoned.keepsUnsynced, case .recovered(let torn) = report.outcome {
+            let end = max(checkpoint.floor, log.logStartOffset)
+            let size = log.byteCount
+            if end < log.logEndOffset { try log.truncate(to: end) }
+            report.outcome = .recovered(truncatedBytes: torn + size - log.byteCount)
+        }
+        return (log, report)
     }
 
     /// The name of the log's folder, under which a log directory knows it.
@@ -194,7 +222,7 @@ package final class Log {
     }
 
     /// Takes the log offline, since nobody knows the state of its files any more: it takes no records until
-    /// the next start.
+    /// it is opened again.
     ///
     /// The whole log directory goes offline with it, so that other replicas take over from every log on
     /// that disk.

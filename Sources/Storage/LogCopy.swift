@@ -240,7 +240,7 @@ package final class LogCopy {
 
     /// Files that every folder has for itself, or that are left over from something.
     private static func isOwn(_ name: String) -> Bool {
-        name == PartitionMetadata.fileName || name == LogRecovery.damageMarker
+        name == PartitionMetadata.fileName || name == DamageMarker.fileName
             || [".tmp", ".deleted", ".cleaned", ".swap", LogRecovery.anewSuffix].contains {
                 name.hasSuffix($0)
             }
@@ -309,10 +309,11 @@ package final class LogCopy {
                         PartitionMetadata.fileName, in: sourcePath, with: bytes)
                 }
             } catch {
-                // The copy would count after the next start, without what is written here until then.
+                // The copy would count after the next start, without what is written here until then. Only a
+                // start compares both copies, so the directory must not be reopened before.
                 source.health.fail(
                     "a copy of \(folder) may be in force in \(target.path), and that it is not can't"
-                        + " be noted: \(error)")
+                        + " be noted: \(error)", needsRestart: true)
             }
             throw failure
         }

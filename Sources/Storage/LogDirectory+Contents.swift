@@ -1,5 +1,4 @@
 import Essentials
-import Glibc
 import Synchronization
 
 /// What there is in the folders of a log directory, without opening the logs.
@@ -44,8 +43,9 @@ extension LogDirectory {
             do throws(FileError) {
                 bytes = try fileSystem.readFile("\(path)/\(folder)/\(PartitionMetadata.fileName)")
             } catch {
-                // A sector that can't be read says no more of the log than a file that makes no sense.
-                guard error.code == EIO else { throw .io(error) }
+                // The register has a copy. Without one the read is retried: a log of unknown identity would be
+                // quarantined (S15).
+                guard error.isUnreadable, entry.metadata != nil else { throw .io(error) }
             }
         }
         let chosen = PartitionMetadata.choose(file: bytes, noted: entry.metadata)

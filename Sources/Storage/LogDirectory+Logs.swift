@@ -7,13 +7,15 @@ extension LogDirectory {
     ///
     /// Several logs may be opened at a time, on different threads.
     package func openLog(
-        _ folder: String, config: LogConfig = LogConfig()
+        _ folder: String, config: LogConfig = LogConfig(),
+        options: RecoveryOptions = RecoveryOptions()
     ) throws(LogError) -> (Log, RecoveryReport) {
-        try openLog(folder, config: config, isNew: false)
+        try openLog(folder, config: config, isNew: false, options: options)
     }
 
     private func openLog(
-        _ folder: String, config: LogConfig, isNew: Bool
+        _ folder: String, config: LogConfig, isNew: Bool,
+        options: RecoveryOptions = RecoveryOptions()
     ) throws(LogError) -> (Log, RecoveryReport) {
         let (checkpoint, trust) = state.withLock { state in
             let entry = state.logs[folder]
@@ -29,7 +31,7 @@ extension LogDirectory {
                 at: "\(path)/\(folder)", config: config, fileSystem: fileSystem,
                 afterCleanShutdown: trust.isClean, isNew: isNew,
                 isSynced: trust.isUntouched && isSynced(folder), closed: trust.closed,
-                checkpoint: checkpoint, store: self, health: health)
+                checkpoint: checkpoint, store: self, health: health, options: options)
         } catch {
             // Nobody will close the log: whoever opens it next has to check it.
             state.withLock { $0.logs.setPhase(.unchecked, of: folder) }
@@ -118,7 +120,10 @@ extension LogDirectory {
         state.withLock { state in
             // Nothing is to be noted of a log that was deleted, or closed before.
             guard case .open(let generation) = state.logs[log.folder].phase else { return }
-            state.logs.setPhase(.closed(generation: generation, closed), of: log.folder)
+            // No marker says that recovery has stopped at a failed read.
+            let isUnchecked = isDamaged && log.wasOpenedUnreadable
+            state.logs.setPhase(
+                isUnchecked ? .unchecked : .closed(generation: generation, closed), of: log.folder)
             state.logs.setHasProducers(log.hasProducers, of: log.folder)
         }
     }

@@ -179,6 +179,20 @@ package final class LogDirectory: Sendable {
         }
     }
 
+    /// Writes and syncs a small file, and removes it again; a full disk passes.
+    package func checkIsWritable() throws(LogError) {
+        // The next opening removes a file with this suffix.
+        let probe = "\(path)/.writable.tmp"
+        defer { try? fileSystem.remove(probe) }
+        do throws(FileError) {
+            let file = try fileSystem.open(probe, .create)
+            try file.write(array: [UInt8](repeating: 0, count: 4_096), at: 0)
+            try file.sync()
+        } catch {
+            guard error.isOutOfSpace else { throw .io(error) }
+        }
+    }
+
     // MARK: The end
 
     /// Gives the directory back.

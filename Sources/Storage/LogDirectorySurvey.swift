@@ -46,7 +46,10 @@ package struct LogDirectorySurvey: Sendable {
                     directory, nodeID: nodeID, clusterID: clusterID)
                 clusterID = found.clusterID
                 properties = found
-                if checksWriting { try MetaProperties.verifyWritable(directory) }
+                // Twice, because a directory that is left out now stays out until the next start.
+                if checksWriting, (try? MetaProperties.verifyWritable(directory)) == nil {
+                    try MetaProperties.verifyWritable(directory)
+                }
                 usable.append(Usable(path: directory, properties: found))
             } catch {
                 guard error.mayBeTheDisk, directory != required else { throw error }

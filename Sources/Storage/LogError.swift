@@ -5,7 +5,7 @@ package import Records
 package enum LogError: Error, Hashable, Sendable {
     /// A system call failed; the log is as it was before.
     case io(FileError)
-    /// An earlier failure left the log, or its whole directory, unusable until a restart.
+    /// An earlier failure left the log, or its whole directory, unusable until it is opened again.
     case offline(String)
     /// `valid` runs from the log start offset to the log end offset.
     case offsetOutOfRange(Offset, valid: ClosedRange<Offset>)
@@ -41,6 +41,11 @@ extension LogError {
         }
     }
 
+    /// Whether the log is unreadable for now: a read failed, and nothing is known to be corrupt (S15).
+    package var isUnreadable: Bool {
+        if case .io(let cause) = self { cause.isUnreadable } else { false }
+    }
+
     /// The name under which a client hears of it.
     package var code: ErrorCode {
         switch self {
@@ -62,7 +67,7 @@ extension LogError: CustomStringConvertible {
         case .io(let error):
             error.isOutOfSpace ? "\(error); free some space and it goes on" : "\(error)"
         case .offline(let reason):
-            "the log is offline after a failure (\(reason)); check the disk and restart"
+            "the log is offline after a failure (\(reason)); check the disk"
         case .offsetOutOfRange(let offset, let valid):
             "offset \(offset) is out of range: the log has \(valid.lowerBound) to "
                 + "\(valid.upperBound)"

@@ -139,7 +139,7 @@ package struct LogInspection {
             report(folder, "starts at offset \(first.baseOffset), but \(start) should be its first")
         }
         try inspectEpochs(folder, epochs)
-        if names.contains(LogRecovery.damageMarker) {
+        if names.contains(DamageMarker.fileName) {
             report(folder, "was found damaged when it was last opened")
         }
     }

@@ -1,5 +1,4 @@
 import Essentials
-import Glibc
 import Records
 
 /// Where the log's leader epochs begin, which is found out before any batch is judged by it.
@@ -11,6 +10,8 @@ extension LogRecovery {
         let bytes = try? fileSystem.readFile("\(directory)/\(EpochCache.fileName)")
         storedEpochs = bytes.flatMap { EpochCache(decoding: $0) }
         var known = storedEpochs
+        // A log's own file covers all its records. With another, the first batches would have no epoch.
+        if known?.entries.first?.startOffset ?? .max > knownStart { known = nil }
         if let bytes, let file = known, !CheckpointText.hasChecksum(bytes), try !fits(file) {
             known = nil
         }
@@ -62,7 +63,9 @@ extension LogRecovery {
                     end = position + header.totalSize
                 }
             } catch {
-                guard case .io(let cause) = error, cause.code == EIO else { throw error }
+                // S15: epochs that were collected around a failed read are incomplete. Only a recovery that
+                // checks every segment, and ends the log at this place, may go on with them.
+                guard locatesUnreadable, error.isUnreadable else { throw error }
                 failedReads[segment.baseOffset] = SegmentWalk.FailedRead(
                     position: end, error: error)
             }

@@ -1,5 +1,4 @@
 import Essentials
-import Glibc
 import Records
 
 /// Finds out what a log consists of when it is opened, and ends what a crash has interrupted.
@@ -13,6 +12,11 @@ struct LogRecovery {
     let isNew: Bool
     /// All that is there is durable.
     let isSynced: Bool
+    /// Whether to check the whole log and end it at the first unreadable batch; otherwise a failed read throws.
+    ///
+    /// S15: either way no conclusion is drawn from a failed read. Nothing is truncated because of it, and
+    /// neither the damage marker nor the epoch file is written, so the next recovery starts from the same facts.
+    var locatesUnreadable = false
 
     // What it finds.
     var report = RecoveryReport()
@@ -23,9 +27,6 @@ struct LogRecovery {
     var lastBatchEpoch = LeaderEpoch.none
     /// Segments above damage: left as they are, and no part of the log.
     private(set) var setAside: [SegmentName] = []
-
-    /// Says that the log was found damaged, so that a clean stop does not make it look sound.
-    static let damageMarker = "damaged"
 
     /// What the name of a segment ends in, after its usual name, that is to replace all others.
     static let anewSuffix = ".anew"
@@ -40,7 +41,8 @@ struct LogRecovery {
     /// No batch from there on has a producer.
     private(set) var quietFrom = Offset.max
 
-    private(set) var hasDamageMarker = false
+    private var damageMarker: DamageMarker?
+    var hasDamageMarker: Bool { damageMarker != nil }
     /// Nothing but zeros follows the last good batch.
     private var endsInZeros = false
     /// See `findUncutSegment`.
@@ -94,15 +96,12 @@ struct LogRecovery {
         try removeObsoleteSegments()
         finishEpochs()
         try findProducers()
-        if report.isDamaged != hasDamageMarker {
-            try io { () throws(FileError) in
-                let marker = "\(directory)/\(Self.damageMarker)"
-                if hasDamageMarker {
-                    try fileSystem.remove(marker)
-                } else {
-                    _ = try fileSystem.open(marker, .create)
-                }
-                try fileSystem.syncDirectory(directory)
+        guard report.isDamaged != hasDamageMarker, report.readError == nil else { return }
+        try io { () throws(FileError) in
+            if hasDamageMarker {
+                try DamageMarker.remove(in: directory, fileSystem)
+            } else {
+                try DamageMarker().write(in: directory, fileSystem)
             }
         }
     }
@@ -122,7 +121,11 @@ struct LogRecovery {
         }
         let known = Set(bases)
         for name in names {
-            if name == Self.damageMarker { hasDamageMarker = true }
+            if name == DamageMarker.fileName {
+                damageMarker = try io { () throws(FileError) in
+                    try DamageMarker(readingIn: directory, fileSystem)
+                }
+            }
             if name == EpochCache.fileName { hasEpochFile = true }
             if name.hasSuffix(ProducerSnapshots.suffix) || name.hasSuffix(TransactionIndexes.suffix)
             {
@@ -252,11 +255,8 @@ struct LogRecovery {
             logEndOffset = walk.nextOffset
             return true
         } catch {
-            switch error {
-            case .corruptBatch: return false
-            case .io(let cause) where cause.code == EIO: return false
-            default: throw error
-            }
+            guard case .corruptBatch = error else { throw error }
+            return false
         }
     }
 
@@ -267,7 +267,7 @@ struct LogRecovery {
         // Below the log start there may be any of the segments whose removal was interrupted.
         // What was found damaged is looked through from its start: the damage may be anywhere.
         let known = max(
-            hasDamageMarker ? 0 : uncutSegment ?? checkpoint.recoveryPoint,
+            hasDamageMarker || locatesUnreadable ? 0 : uncutSegment ?? checkpoint.recoveryPoint,
             checkpoint.logStartOffset ?? 0)
         return segments.lastIndex { $0.baseOffset <= known } ?? 0
     }
@@ -296,6 +296,9 @@ struct LogRecovery {
         let first = firstToCheck
         var expected = segments[first].baseOffset
         quietFrom = expected
+        let logStart = checkpoint.logStartOffset ?? 0
+        var liveEpochs = epochs
+        liveEpochs.advanceStart(to: logStart)
         for index in first..<segments.count {
             let segment = segments[index]
             guard segment.baseOffset == expected else {
@@ -305,22 +308,28 @@ struct LogRecovery {
                     at: segments[index - 1].size,
                     .missingRecords(from: expected, to: segment.baseOffset))
             }
-            var walk = SegmentWalk(segment, epochs: epochs, checksCRC: true)
+            var walk = SegmentWalk(segment, epochs: liveEpochs, checksCRC: true)
+            walk.logStart = logStart
             walk.failedRead = failedReads[segment.baseOffset]
-            let unreadable = try walk.runAsFarAsReadable()
+            var unreadable = try walk.runAsFarAsReadable()
             report.checkedBytes += walk.end
             if walk.hasProducers { quietFrom = .max }
             segment.install(walk.index)
             expected = walk.nextOffset
             var flaw = walk.flaw
             let isLast = index == segments.count - 1
-            if flaw != nil,
-                try io({ () throws(FileError) in
-                    try segment.open().hasOnlyZeros(from: walk.end)
-                })
-            {
-                // Where damage was found that no crash explains, they may have taken the place of records.
-                if hasDamageMarker {
+            var isZeroFilled = false
+            do throws(FileError) {
+                if flaw != nil { isZeroFilled = try segment.open().hasOnlyZeros(from: walk.end) }
+            } catch {
+                guard error.isUnreadable else { throw .io(error) }
+                unreadable = .io(error)
+            }
+            if let unreadable, !locatesUnreadable { throw unreadable }
+            if isZeroFilled {
+                // The log writes zeros ahead of its batches. They are corruption only where records are known to
+                // have been: below the end in the marker, or below the floor, which `end` checks.
+                if expected < damageMarker?.logEndOffset ?? 0 {
                     endsInZeros = isLast
                 } else {
                     try io { () throws(FileError) in
@@ -358,7 +367,10 @@ struct LogRecovery {
         let last = segments[index]
         let rest = segments[(index + 1)...]
         segments.removeLast(rest.count)
-        switch end.verdict(floor: checkpoint.floor, wasFoundDamaged: hasDamageMarker) {
+        let verdict = end.verdict(
+            floor: checkpoint.floor, wasFoundDamaged: hasDamageMarker,
+            logStart: checkpoint.logStartOffset ?? 0)
+        switch verdict {
         case .whole:
             report.outcome = .recovered(truncatedBytes: 0)
         case .cut:

@@ -1,5 +1,20 @@
 package import Essentials
 
+/// How a log is recovered when it is opened.
+package struct RecoveryOptions: Sendable {
+    /// Whether a failed read fails the opening, so that the caller can retry it.
+    ///
+    /// Otherwise the log is opened up to the first unreadable batch; see `RecoveryReport.readError`.
+    package var failsIfUnreadable: Bool
+    /// What this process knew of the log when its directory failed.
+    package var abandoned: AbandonedLog?
+
+    package init(failsIfUnreadable: Bool = false, abandoned: AbandonedLog? = nil) {
+        self.failsIfUnreadable = failsIfUnreadable
+        self.abandoned = abandoned
+    }
+}
+
 /// What opening a log found, and did.
 package struct RecoveryReport: Sendable, Hashable {
     package enum Outcome: Sendable, Hashable {
@@ -26,5 +41,10 @@ package struct RecoveryReport: Sendable, Hashable {
 
     package var isDamaged: Bool {
         if case .damaged = outcome { true } else { false }
+    }
+
+    /// The failed read at which the log ends, if that is all that is known to be wrong with it.
+    package var readError: LogError? {
+        if case .damaged(_, let error) = outcome, error.isUnreadable { error } else { nil }
     }
 }

@@ -33,10 +33,12 @@ struct RecoveredEnd: Equatable {
     ///   - floor: every record below was durable or committed, as was noted beside the log.
     ///   - wasFoundDamaged: whether a process that ran found damage in the log. No crash explains that, wherever
     ///     it is.
-    func verdict(floor: Offset, wasFoundDamaged: Bool) -> Verdict {
+    ///   - logStart: the checkpointed log start offset. Everything below it was durable, even if `floor` is stale,
+    ///     so a bad batch there is no torn write, and the live records follow it.
+    func verdict(floor: Offset, wasFoundDamaged: Bool, logStart: Offset = 0) -> Verdict {
         switch cause {
         case .endOfFiles: offset >= floor ? .whole : .damaged
-        case .badBatch, .gap: offset >= floor && !wasFoundDamaged ? .cut : .damaged
+        case .badBatch, .gap: offset >= max(floor, logStart) && !wasFoundDamaged ? .cut : .damaged
         // Others may have relied on these records, and the disk may give them back another time.
         case .unreadable: .damaged
         }

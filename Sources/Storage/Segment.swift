@@ -41,6 +41,8 @@ final class Segment {
     /// What the index said of the largest timestamp before it was let go.
     private var notedMaxTimestamp: Int64?
     private(set) var notedFirstTimestamp: Int64?
+    /// When the broker first saw that the segment begins without a timestamp; see `Log.rollByWallClock`.
+    var untimedSince: Int64?
 
     init(
         baseOffset: Offset, directory: String, size: Int, durableSize: Int,

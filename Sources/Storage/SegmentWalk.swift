@@ -1,5 +1,4 @@
 import Essentials
-import Glibc
 import Records
 
 /// One pass over a segment's batches, up to the first that is not what it has to be there.
@@ -20,6 +19,8 @@ struct SegmentWalk {
     /// This one fails there too, even if the disk would answer now: the batches of an epoch that was missed would look like
     /// a torn tail, and be cut off.
     var failedRead: FailedRead?
+    /// The records below are deleted, so their batches only have to lead to the next one.
+    var logStart = Offset(0)
 
     private(set) var index: SegmentIndex
     /// Where the last good batch ends.
@@ -43,7 +44,7 @@ struct SegmentWalk {
             try run()
             return nil
         } catch {
-            guard case .io(let cause) = error, cause.code == EIO else { throw error }
+            guard error.isUnreadable else { throw error }
             return error
         }
     }
@@ -52,6 +53,7 @@ struct SegmentWalk {
     mutating func run() throws(LogError) {
         end = start.position
         var scanner = try segment.scanner(from: start, epochs: epochs, checksCRC: checksCRC)
+        scanner.checksCRCFrom = logStart
         while true {
             if let failedRead, end >= failedRead.position { throw failedRead.error }
             switch try io({ () throws(FileError) in try scanner.nextTryingTwice() }) {
@@ -60,6 +62,13 @@ struct SegmentWalk {
                 flaw = .corruptBatch(segment: segment.path, position: position, error)
                 return
             case .batch(let header, let position):
+                // Every leader stamps its epoch. The epoch cache can't reveal this in a log's first batches.
+                guard header.leaderEpoch > .none || header.nextOffset <= logStart else {
+                    flaw = .corruptBatch(
+                        segment: segment.path, position: position,
+                        .invalidHeader("it has no leader epoch"))
+                    return
+                }
                 index.add(header, at: position)
                 if header.producerID >= 0 { hasProducers = true }
                 nextOffset = header.nextOffset

@@ -3,9 +3,10 @@ import Synchronization
 /// Whether a log directory can still be relied on; shared by its logs and its flusher.
 ///
 /// It only ever turns bad: after a failed sync the kernel may have dropped what it could not write,
-/// so that a later sync which succeeds proves nothing.
+/// so that a later sync which succeeds proves nothing. A directory that is opened again has a new one.
 package final class StorageHealth: Sendable {
     private let isFailed = Atomic<Bool>(false)
+    private let isFinal = Atomic<Bool>(false)
     private let state = Mutex<(failure: LogError?, observers: [@Sendable (LogError) -> Void])>(
         (nil, []))
 
@@ -22,8 +23,12 @@ package final class StorageHealth: Sendable {
         if let failure { throw failure }
     }
 
-    /// Takes the directory offline for good; the first reason stays.
-    package func fail(_ reason: String) {
+    /// Whether this process must not open the directory again.
+    package var needsRestart: Bool { isFinal.load(ordering: .acquiring) }
+
+    /// Takes the directory offline; the first reason stays.
+    package func fail(_ reason: String, needsRestart: Bool = false) {
+        if needsRestart { isFinal.store(true, ordering: .releasing) }
         let observers = state.withLock { state -> [@Sendable (LogError) -> Void] in
             guard state.failure == nil else { return [] }
             state.failure = .offline(reason)

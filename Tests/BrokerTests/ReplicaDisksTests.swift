@@ -177,6 +177,54 @@ struct ReplicaDisksTests {
         }
     }
 
+    @Test("S16: a failed directory is reopened only if it is the same one, and accepts writes")
+    func reopening() throws {
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let disk = FaultyDisk()
+        try disk.makeDirectories(path + "/b")
+        try disk.replaceFile("meta.properties", in: path + "/b", with: [1])
+        let disks = try several(["a", "b"], disk)
+        let failed = disks.disks[1]
+        failed.directory.health.fail("broken")
+        // The disk is unmounted, and leaves an empty directory.
+        try disk.rename(path + "/b", to: path + "/away")
+        try disk.makeDirectory(path + "/b")
+        #expect(throws: LogError.self) { try disks.reopen(failed, attempts: 1) }
+        #expect(try disk.contents(of: path + "/b") == [])
+        try disk.rename(path + "/away", to: path + "/b")
+        disk.fail { $0.operation == "sync" ? EIO : nil }
+        #expect(throws: LogError.self) { try disks.reopen(failed, attempts: 2) }
+        #expect(disks.disks[1].failureFinding != nil)
+        disk.fail(nil)
+        try disks.reopen(failed, attempts: 3)
+        #expect(disks.disks[1].failureFinding == nil && failed.hasFailed)
+        disks.close(clean: false, brokerEpoch: .none)
+    }
+
+    @Test("S16: a log that was given up while its directory was failed is not taken for a new one")
+    func reopeningRemovesUnusedLogs() throws {
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let disks = try several()
+        let failed = try disks.openLog(folder(0), topicID: topicID, config: LogConfig()).disk
+        failed.directory.health.fail("broken")
+        try disks.removeUnopened(folder(0), topicID: topicID)
+        let new = try disks.openLog(folder(0), topicID: .random(), config: LogConfig()).disk
+        try disks.reopen(failed, attempts: 1)
+        #expect(disks.existing(folder(0)) === new && disks.strayCount == 1)
+        #expect(try failed.directory.partitionFolders() == [])
+        disks.close(clean: false, brokerEpoch: .none)
+    }
+
+    @Test("A directory is not left out for one failed sync at the start")
+    func failedSyncAtTheStart() throws {
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let disk = FaultyDisk()
+        disk.fail(times: 1) { $0.isSync && $0.path.hasSuffix("/b") ? EIO : nil }
+        let disks = try several(["a", "b"], disk)
+        #expect(disk.failureCount == 1 && disks.unusable.isEmpty)
+        disks.close(clean: false, brokerEpoch: .none)
+    }
+
     @Test("D14: a directory that another process uses is no broken one")
     func inUse() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }

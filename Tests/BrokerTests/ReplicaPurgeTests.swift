@@ -171,7 +171,7 @@ struct ReplicaPurgeTests {
         func removed() {}
     }
 
-    /// S15: after a crash the high watermark is that of an old checkpoint until the followers fetch.
+    /// S17: after a crash the high watermark is that of an old checkpoint until the followers fetch.
     @Test func aCoordinatorLoadsUpToAHighWatermarkWithinAPlaceholder() async throws {
         try await ReplicaCluster.run(brokers: [1, 2], configure: quick) { cluster in
             let id = try createTopic(in: cluster, replicas: [1, 2])

@@ -152,7 +152,9 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: path) }
         let disks = try (0..<2).map { number in
             try LocalFileSystem().makeDirectories("\(path)/\(number)")
-            return ReplicaDisk(directory: try LogDirectory.open("\(path)/\(number)"))
+            let fence = FencedFileSystem(LocalFileSystem())
+            let directory = try LogDirectory.open("\(path)/\(number)", fileSystem: fence)
+            return ReplicaDisk(directory: directory, fence: fence, properties: nil)
         }
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         try await loop.submit {

@@ -70,9 +70,9 @@ import Testing
 
     private static let expected = """
                                    use       flush     open      note      delete    start
-        a sector can't be read     damaged   damaged   again     directory -         directory
+        a sector can't be read     retry     damaged   again     directory -         directory
         a file is gone             damaged   damaged   again     directory -         directory
-        a file can't be opened     damaged   damaged   again     directory -         directory
+        a file can't be opened     retry     damaged   again     directory -         directory
         the disk takes nothing     directory directory again     directory -         directory
         the disk is read-only      directory directory again     directory -         directory
         the disk is full           full      full      full      full      full      broker
@@ -103,6 +103,7 @@ extension StorageVerdict {
         case .refused: "-"
         case .tryAgain: "again"
         case .noRoom: "full"
+        case .unreadable: "retry"
         case .replicaDamaged: "damaged"
         case .replicaOffline: "replica"
         case .directoryOffline: "directory"

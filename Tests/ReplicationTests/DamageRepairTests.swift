@@ -41,6 +41,19 @@ struct DamageRepairTests {
         }
     }
 
+    @Test func aReplicaIsTheOnlyCandidateOnlyIfNoOtherIsEligible() {
+        var repair = DamageRepair(
+            local: 1,
+            assignment: PartitionAssignment(
+                replicas: [1, 2], isr: [], offlineReplicas: [1], leader: nil, leaderEpoch: 4,
+                partitionEpoch: 7),
+            isKnown: true, hasOfflineMarks: true, removesNothing: true)
+        for eligible in [[], [1], [2], [1, 2]] as [[NodeID]] {
+            repair.assignment.eligibleLeaderReplicas = eligible
+            #expect(repair.isOnlyCandidate == (eligible == [1]))
+        }
+    }
+
     @Test func olderMetadataHaveNoMarks() {
         let verdict = repair { repair in
             repair.hasOfflineMarks = false

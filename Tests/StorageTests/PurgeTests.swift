@@ -85,7 +85,7 @@ import Testing
         #expect(try purged() == [0..<3])
     }
 
-    /// S15.
+    /// S17.
     @Test func aReadAdvancesToAnEndWithinAPlaceholder() throws {
         for number in 0..<10 { try log.put(Keyed(key: "a", value: "\(number)")) }
         try compact(now: 10_000)

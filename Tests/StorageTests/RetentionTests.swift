@@ -80,15 +80,42 @@ struct RetentionTests {
         #expect(log.logStartOffset == 4 && log.logEndOffset == 4)
     }
 
-    @Test("Records without a time go with the next ones that have one")
+    @Test("Records without a timestamp are as old as their segment's file")
     func withoutTimes() throws {
         let log = try directory.openLog("u-0", config: smallSegments(150)).0
         for time: Int64 in [-1, -1, 2_000, -1] { try log.append(size: 50, timestamp: time) }
         try log.flush()
-        #expect(try retain(log, byAge(5_000), now: 7_000) == 0)
-        #expect(try retain(log, byAge(5_000), now: 7_001) == 3)
-        #expect(try retain(log, byAge(5_000), now: 99_000) == 0)
-        #expect(log.logStartOffset == 3)
+        let now = SystemClock.unixMilliseconds
+        let day: Int64 = 86_400_000
+        // The expired segment behind them does not take them along.
+        #expect(try retain(log, byAge(day), now: now) == 0)
+        #expect(try retain(log, byAge(day), now: now + 2 * day) == 4)
+        #expect(log.logStartOffset == 4 && log.logEndOffset == 4)
+    }
+
+    @Test("A segment that compaction has emptied does not hold back expired ones")
+    func emptiedSegment() throws {
+        let log = try directory.openLog("u-0", config: smallSegments(150)).0
+        try log.appendAsFollower(RecordBatches.placeholder(0..<5, epoch: 0).0)
+        try log.roll()
+        for time: Int64 in [1_000, 9_000] { try log.append(size: 50, timestamp: time) }
+        try log.flush()
+        #expect(try retain(log, byAge(5_000), now: 10_000) == 2)
+        #expect(log.logStartOffset == 6)
+    }
+
+    @Test("A segment that begins without a timestamp is rolled by the wall clock")
+    func rollWithoutTimes() throws {
+        var config = smallSegments(10_000)
+        config.segmentAge = .seconds(5)
+        for (folder, time, count) in [("u-0", Int64(-1), 2), ("v-0", 1_000, 1)] {
+            let log = try directory.openLog(folder, config: config).0
+            try log.append(timestamp: time)
+            for now: Int64 in [100_000, 105_000] { try log.rollByWallClock(now: now) }
+            #expect(log.segmentCount == 1)
+            try log.rollByWallClock(now: 105_001)
+            #expect(log.segmentCount == count)
+        }
     }
 
     @Test("A log where nothing happens any more empties, and goes on where it ended")

@@ -207,6 +207,11 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         return try disk.size(of: path)
     }
 
+    package func modificationTime(of path: String) throws(FileError) -> Int64? {
+        try checkIsThere("look at", path)
+        return try disk.modificationTime(of: path)
+    }
+
     package func contents(of directory: String) throws(FileError) -> [String] {
         try checkIsThere("list", directory)
         return try disk.contents(of: directory)

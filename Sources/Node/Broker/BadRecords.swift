@@ -18,10 +18,11 @@ struct BadRecords {
         return true
     }
 
-    mutating func add(_ range: Range<Offset>) {
+    /// Ends a search; `range` is `nil` if it has failed.
+    mutating func add(_ range: Range<Offset>?) {
         searched = nil
         // Another replica may have taken over since.
-        guard reason != nil else { return }
+        guard let range, reason != nil else { return }
         ranges.append(range)
         if ranges.count > Self.limit { ranges.removeFirst() }
     }

@@ -1,6 +1,7 @@
 import DequeModule
 import Essentials
 import Replication
+import Storage
 import Synchronization
 
 /// A replica whose log is to be opened, or made.
@@ -12,6 +13,7 @@ struct LogOpening: Sendable {
     var brokerEpoch: BrokerEpoch
     /// Whether this broker does not serve before.
     var isAwaited: Bool
+    var recovery: RecoveryOptions
 }
 
 /// The logs that wait to be opened; any thread.

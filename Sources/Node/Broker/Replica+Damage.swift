@@ -25,6 +25,8 @@ extension Replica {
         switch verdict {
         case .refused, .tryAgain, .noRoom:
             break
+        case .unreadable:
+            foundUnreadable(error)
         case .replicaDamaged:
             foundDamage("\(error)", readingAt: offset)
         case .replicaOffline, .directoryOffline, .brokerStops:
@@ -52,12 +54,19 @@ extension Replica {
     /// Records are bad: stops all service and finds out how many, unless no other replica could serve.
     func foundDamage(_ reason: String, readingAt offset: Offset? = nil) {
         eventLoop.preconditionInEventLoop()
-        guard let inService, let manager else { return }
-        guard !isLastHolder else { return keepServing(inService.log, reason, readingAt: offset) }
-        guard manager.openings.begin() else { return }
+        guard let log else { return }
+        guard !isLastHolder else { return keepServing(log, reason, readingAt: offset) }
+        examineLog(reason, isCorrupt: true)
+    }
+
+    /// Stops all service, and has the whole log read to find out what must be fetched again.
+    ///
+    /// - Parameter isCorrupt: false if reads have only failed.
+    func examineLog(_ reason: String, isCorrupt: Bool) {
+        guard let inService, let manager, manager.openings.begin() else { return }
         badRecords = BadRecords()
         leaveService(reason, .away(.found))
-        manager.examine(self, inService)
+        manager.examine(self, inService, isCorrupt: isCorrupt)
     }
 
     /// Whether no other replica leads, nor is known to have all that is committed and to run.
@@ -81,7 +90,7 @@ extension Replica {
         let search = log.searchBehind(offset)
         environment.onPool { [self] in
             let end = search()
-            eventLoop.execute { self.badRecords.add(offset..<max(end, offset + 1)) }
+            eventLoop.execute { self.badRecords.add(end.map { offset..<max($0, offset + 1) }) }
         }
     }
 
@@ -121,10 +130,18 @@ extension Replica {
         guard case .offline(let outage) = phase,
             case .damaged(let damaged, let isKnown, let question) = outage.place
         else { return }
-        guard !damaged.opened.disk.hasFailed, let assignment else { return endRepairQuestion() }
+        guard !damaged.opened.disk.hasFailed else { return abandon(damaged.opened, outage.reason) }
+        guard let assignment else { return endRepairQuestion() }
+        if let error = damaged.readError, assignment.leader == nil {
+            return reopenUnreadableLog(after: error)
+        }
         let repair = DamageRepair(
             local: environment.nodeID, assignment: assignment, isKnown: isKnown,
             hasOfflineMarks: hasOfflineMarks, removesNothing: damaged.endsThere)
+        if damaged.lacksOnlyUnsynced, repair.isOnlyCandidate {
+            // As after a power loss: the flush policy has accepted this loss, and no replica has more.
+            return cutDamage(damaged, from: environment.nodeID)
+        }
         switch repair.verdict {
         case .keep:
             endRepairQuestion()
@@ -281,15 +298,24 @@ struct DamagedLog: Sendable {
     var offset: Offset
     /// Records are missing from there on, and nothing is left of them that could be cut off.
     var endsThere = false
+    /// The failed read at `offset`, if no corruption was found below it.
+    var readError: LogError?
+    /// Only records are missing that were committed without a sync, and that a failed sync has lost.
+    var lacksOnlyUnsynced = false
 }
 
 extension ReplicaManager {
     /// Reads all of a log that was found damaged; ends what the caller has begun with `openings`.
     ///
-    /// - Parameter end: where it is known to be damaged from, if that need not be looked for.
-    func examine(_ replica: Replica, _ opened: OpenedLog, damagedFrom end: Offset? = nil) {
+    /// - Parameters:
+    ///   - end: where it is known to be damaged from, if that need not be looked for.
+    ///   - isCorrupt: false if reads have only failed; the log is then marked only if corruption is found.
+    func examine(
+        _ replica: Replica, _ opened: OpenedLog, damagedFrom end: Offset? = nil,
+        isCorrupt: Bool = true
+    ) {
         onPool { [self] in
-            let outcome = Self.examine(opened, damagedFrom: end)
+            let outcome = Self.examine(opened, damagedFrom: end, isCorrupt: isCorrupt)
             replica.eventLoop.execute {
                 self.opened(replica, outcome.map { ($0, replica.highWatermark) })
             }
@@ -298,7 +324,7 @@ extension ReplicaManager {
 
     /// - Returns: a failure when the log has to be opened anew, as its folder is gone.
     private static func examine(
-        _ opened: OpenedLog, damagedFrom end: Offset?
+        _ opened: OpenedLog, damagedFrom end: Offset?, isCorrupt: Bool
     ) -> Result<Opening, LogError> {
         let (log, disk) = (opened.log, opened.disk)
         let all = DamagedLog(opened: opened, offset: log.logStartOffset)
@@ -309,9 +335,15 @@ extension ReplicaManager {
         }
         do throws(LogError) {
             // First, so that after a restart the log is not taken for a good one.
-            try log.markDamaged(at: log.logStartOffset)
+            if isCorrupt { try log.markDamaged(at: log.logStartOffset) }
             var end = end
-            if end == nil { end = try log.verify()?.at }
+            if end == nil, let (offset, error) = try log.verify() {
+                if error.isUnreadable {
+                    let unreadable = DamagedLog(opened: opened, offset: offset, readError: error)
+                    return .success(.damaged(unreadable))
+                }
+                end = offset
+            }
             guard let offset = end else {
                 try log.markSound()
                 return .success(.sound(opened))

@@ -21,6 +21,11 @@ extension Replica {
     /// - Parameter wallClock: milliseconds since 1970.
     func retain(wallClock: Int64) {
         eventLoop.preconditionInEventLoop()
+        do throws(LogError) {
+            try log?.rollByWallClock(now: wallClock)
+        } catch {
+            storageFailed(error)
+        }
         guard let inService, let leader, !startMoves.isSurveying,
             let policy = settings.retention, !policy.removesNothing
         else { return }

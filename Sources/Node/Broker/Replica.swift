@@ -48,6 +48,12 @@ final class Replica: @unchecked Sendable {
     var failedOpenings = 0
     /// What can't be read, while no other replica could serve in this one's place.
     var badRecords = BadRecords()
+    /// Whether a failed read is being retried; see `foundUnreadable`.
+    var isRetryingRead = false
+    /// What was known of the log when its directory failed; `nil` once the log is in service again.
+    var abandonedLog: AbandonedLog?
+    /// Whether `flush.policy` has ever let this replica confirm records before they were durable.
+    private(set) var hasConfirmedUnsynced = false
     /// How many writes of a connection are being checked on other threads: those that come after them are
     /// checked there too, so that they keep their order.
     var beingChecked: [ObjectIdentifier: Int] = [:]
@@ -142,8 +148,9 @@ final class Replica: @unchecked Sendable {
         failedOpenings = 0
         if let failure = opened.disk.directory.health.failure {
             // Whoever took the replicas of this disk out of service did not find this one there.
-            return diskFailed("\(failure)", under: opened)
+            return abandon(opened, "\(failure)")
         }
+        abandonedLog = nil
         let log = opened.log
         // They may have changed while the log was being opened.
         settings.apply(to: &log.config)
@@ -168,20 +175,12 @@ final class Replica: @unchecked Sendable {
     func goOffline(_ reason: String) {
         eventLoop.preconditionInEventLoop()
         switch phase {
+        case .open(let opened, _) where opened.disk.hasFailed: abandon(opened, reason)
         case .open(let opened, _): leaveService(reason, .here(opened, .none))
         // The log comes back, and then the replica goes on.
         case .opening, .paused: leaveService(reason, .away(.none))
         case .offline, .closed: break
         }
-    }
-
-    /// The log has come back to a replica whose disk has failed meanwhile.
-    private func diskFailed(_ reason: String, under opened: OpenedLog) {
-        guard case .offline(var outage) = phase else {
-            return leaveService(reason, .here(opened, .none))
-        }
-        outage.place = .here(opened, outage.damage)
-        phase = .offline(outage)
     }
 
     /// The log could not be opened.
@@ -191,16 +190,6 @@ final class Replica: @unchecked Sendable {
         }
         outage.place = .unopened(outage.damage)
         phase = .offline(outage)
-    }
-
-    /// Whether the log, which could not be opened, is to be opened again now.
-    func beginOpeningAgain() -> Bool {
-        guard case .offline(var outage) = phase, case .unopened(let damage) = outage.place else {
-            return false
-        }
-        outage.place = .away(damage)
-        phase = .offline(outage)
-        return true
     }
 
     /// Takes the replica, and it alone, out of service, and has the controller told.
@@ -225,6 +214,7 @@ final class Replica: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         let role = phase.role
         let rest: ClosedReplica
+        environment.unreadableLogs.set(nil, for: name)
         switch phase {
         case .closed(let wasRemoved):
             phase = .closed(isRemoved: wasRemoved || isRemoved)
@@ -263,6 +253,7 @@ final class Replica: @unchecked Sendable {
         if settings.flushPolicy == .interval, self.settings.flushPolicy != .interval {
             flushes.lastInterval = shard.now
         }
+        if settings.flushPolicy != .commit { hasConfirmedUnsynced = true }
         self.settings = settings
         let old = assignment
         assignment = newAssignment

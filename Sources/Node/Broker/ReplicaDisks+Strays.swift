@@ -40,7 +40,7 @@ extension ReplicaDisks {
             ? LeaderEpoch(.max) : extent.lastEpoch
     }
 
-    private func verdict(
+    func verdict(
         on folder: String, partition: Int32, in directory: LogDirectory
     ) throws(LogError) -> FolderVerdict {
         let identity = try directory.identity(of: folder)
@@ -89,23 +89,32 @@ extension ReplicaDisks {
                 }
             }
         }
-        // Of a failed disk this broker has no more use: the next start finds what is left there.
         if disk.hasFailed {
-            for removed in logs { leaveBehind(removed.folder, topicID: removed.topicID) }
+            for removed in logs { leaveBehind(removed.folder, topicID: removed.topicID, on: disk) }
         }
         return leftovers
     }
 
-    private func leaveBehind(_ folder: PartitionFolder, topicID: TopicID) {
-        forget(folder)
+    /// Leaves a log in a failed directory for `reopen` to remove; removes it now if that has already run.
+    private func leaveBehind(_ folder: PartitionFolder, topicID: TopicID, on disk: ReplicaDisk) {
         let id = TopicPartition(topic: topicID, partition: folder.partition)
-        placement.withLock { _ = $0.leftBehind.insert(id) }
+        let isLeft = placement.withLock { placement in
+            guard let index = position(of: disk), disks[index].hasFailed else { return false }
+            placement.forget(folder)
+            placement.leftBehind[id] = index
+            return true
+        }
+        guard !isLeft else { return }
+        attempt("remove a log", folder.name) { () throws(LogError) in
+            try removeUnopened(folder, topicID: topicID)
+        }
     }
 
     /// Removes a log that is not open, unless it may be another topic's.
     func removeUnopened(_ folder: PartitionFolder, topicID: TopicID) throws(LogError) {
         guard let disk = existing(folder) else { return }
-        guard !disk.hasFailed else { return leaveBehind(folder, topicID: topicID) }
+        defer { if disk.hasFailed { leaveBehind(folder, topicID: topicID, on: disk) } }
+        guard !disk.hasFailed else { return }
         let identity = try disk.directory.identity(of: folder.name)
         guard identity == nil || identity?.topicID == topicID else { return }
         _ = try makeWay(folder, on: disk)
@@ -227,7 +236,7 @@ extension ReplicaDisks {
     }
 
     /// What there is in a folder; `nil` for one that a power failure left before it could hold anything.
-    private func look(
+    func look(
         at folder: PartitionFolder, in directory: LogDirectory,
         _ isLedElsewhere: (TopicPartition) -> Bool
     ) -> LogCopyVerdict.Found? {
@@ -274,8 +283,8 @@ extension ReplicaDisks {
     // MARK: Logs that were set aside
 
     /// Sets logs aside, and says how they can be brought back.
-    private func setAside(_ folders: [PartitionFolder], on disk: ReplicaDisk) throws(LogError) {
-        guard !folders.isEmpty, let index = disks.firstIndex(where: { $0 === disk }) else { return }
+    func setAside(_ folders: [PartitionFolder], on disk: ReplicaDisk) throws(LogError) {
+        guard !folders.isEmpty, let index = position(of: disk) else { return }
         let new = try disk.directory.setAside(folders)
         for folder in folders where existing(folder) === disk { forget(folder) }
         strays.withLock { $0[index] += new }
@@ -322,10 +331,10 @@ extension ReplicaDisks {
 
     /// A log that was set aside belongs to this topic.
     func noteOwner(of stray: StrayLog, _ topicID: TopicID, on disk: ReplicaDisk) {
-        guard let index = disks.firstIndex(where: { $0 === disk }) else { return }
+        guard let index = position(of: disk) else { return }
         strays.withLock { strays in
-            for position in strays[index].indices where strays[index][position] == stray {
-                strays[index][position].topicID = topicID
+            for number in strays[index].indices where strays[index][number] == stray {
+                strays[index][number].topicID = topicID
             }
         }
     }
@@ -369,7 +378,7 @@ extension ReplicaDisks {
     func describeStrays(
         on disk: ReplicaDisk, where isWanted: (StrayLog) -> Bool
     ) -> [(stray: StrayLog, extent: LogExtent)] {
-        guard !disk.hasFailed, let index = disks.firstIndex(where: { $0 === disk }) else {
+        guard !disk.hasFailed, let index = position(of: disk) else {
             return []
         }
         return strays.withLock { $0[index] }.filter(isWanted).map { stray in

@@ -1,93 +1,23 @@
 import Essentials
-import Glibc
 import Logging
 import Metadata
 import Replication
 import Storage
 import Synchronization
 
-/// One log directory, what flushes the logs in it, and what reads from them and may wait.
-final class ReplicaDisk: Sendable {
-    let directory: LogDirectory
-    let flusher: LogFlusher
-    let reads = DiskReads()
-    let threads = DiskThreads()
-    let removals = ReplicaRemovals()
-    private let reserve: SpaceReserve
-    private let full = Atomic<Bool>(false)
-    /// Called with the reason when the disk becomes full, and with `nil` when it has room again.
-    private let roomObserver = Mutex<(@Sendable (ReplicaDisk, String?) -> Void)?>(nil)
-
-    /// Small writes to many partitions, such as groups' offsets, wait for the disk's latency and not for its throughput:
-    /// 17 logs take 11 ms in turn by two threads, and 2 ms by eight.
-    private static let flushThreads = 8
-
-    init(directory: LogDirectory) {
-        self.directory = directory
-        reserve = SpaceReserve(in: directory)
-        // Without a volume the flusher syncs each log on its own, which is always correct.
-        flusher = LogFlusher(
-            volume: (try? directory.fileSystem.volume(of: directory.path)) ?? nil,
-            threads: Self.flushThreads)
-    }
-
-    var hasFailed: Bool { directory.health.failure != nil }
-
-    /// Whether there is no room for records: from the first write that fails so, or when next to nothing is
-    /// left, until there is enough again.
-    var isFull: Bool { full.load(ordering: .acquiring) }
-
-    /// Throws while no records are written here.
-    func checkHasRoom() throws(LogError) {
-        if isFull { throw .io(FileError("write to", directory.path, code: ENOSPC)) }
-    }
-
-    func onRoomChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
-        roomObserver.withLock { $0 = body }
-        if isFull { body(self, "it was full at the start") }
-    }
-
-    /// Looks whether there is room; waits for the disk.
-    func checkRoom() {
-        let wasFull = isFull
-        // An error here means nothing yet: the next read or write finds out what is wrong with the disk.
-        guard !hasFailed, let hasRoom = try? reserve.hasRoom(wasFull: wasFull) else { return }
-        if !hasRoom { becameFull("next to nothing is left") }
-        if hasRoom, wasFull, full.exchange(false, ordering: .acquiringAndReleasing) {
-            roomObserver.withLock { $0 }?(self, nil)
-        }
-    }
-
-    private func becameFull(_ reason: String) {
-        guard !full.exchange(true, ordering: .acquiringAndReleasing) else { return }
-        roomObserver.withLock { $0 }?(self, reason)
-    }
-
-    /// Finds out what an error means, and carries out what concerns the whole directory.
-    func judge(_ error: LogError, during work: StorageVerdict.Work) -> StorageVerdict {
-        let verdict = StorageVerdict(error, during: work, directoryHasFailed: hasFailed)
-        switch verdict {
-        case .directoryOffline:
-            // The first reason stays.
-            directory.health.fail("\(error)")
-        case .noRoom:
-            becameFull("\(error)")
-        case .refused, .tryAgain, .replicaDamaged, .replicaOffline, .brokerStops:
-            break
-        }
-        return verdict
-    }
-}
-
 /// The log directories of a broker.
 ///
 /// Any thread; what touches the disk blocks and belongs on a storage thread.
 final class ReplicaDisks: Sendable {
-    /// Those that could be opened; some may have failed since.
-    let disks: [ReplicaDisk]
+    /// Those that could be opened; some may have failed since, and some been replaced by `reopen`.
+    var disks: [ReplicaDisk] { current.withLock { $0 } }
+    /// Taken last, after any other lock.
+    let current: Mutex<[ReplicaDisk]>
     /// Those that could not.
     let unusable: [LogDirectorySurvey.Unusable]
     private let required: String?
+    let fileSystem: any FileSystem
+    let observers = Mutex(Observers())
     /// By disk, the copies that unfinished moves of earlier processes have left.
     private let leftoverCopies: [[String]]
     let logger: Logger
@@ -100,6 +30,12 @@ final class ReplicaDisks: Sendable {
     /// The extents of logs that were set aside, by name, as far as they have been read.
     let strayExtents = Mutex<[String: LogExtent]>([:])
 
+    /// Kept for the directories that are reopened.
+    struct Observers {
+        var onFailure: (@Sendable (ReplicaDisk, LogError) -> Void)?
+        var onRoomChange: (@Sendable (ReplicaDisk, String?) -> Void)?
+    }
+
     struct Placement {
         /// Which disk a partition's folder is on.
         var disk: [PartitionFolder: Int] = [:]
@@ -109,10 +45,15 @@ final class ReplicaDisks: Sendable {
         var copies: [PartitionFolder: [Int]] = [:]
         /// The folders of which it can't be told on which disk the right one is.
         var undecided: Set<PartitionFolder> = []
-        /// Partitions whose logs are in directories that failed while this process runs.
-        var leftBehind: Set<TopicPartition> = []
+        /// Partitions whose logs are in directories that are failed now, and the disks that they are on.
+        var leftBehind: [TopicPartition: Int] = [:]
         /// The paths of those that are to get no new logs; `*` stands for all.
         var cordoned: Set<String> = []
+
+        mutating func forget(_ folder: PartitionFolder) {
+            guard let index = disk.removeValue(forKey: folder) else { return }
+            counts[index] -= 1
+        }
     }
 
     /// Opens and locks every directory, but for those whose disks are broken.
@@ -133,7 +74,14 @@ final class ReplicaDisks: Sendable {
         var first: LogError?
         for path in paths {
             do throws(LogError) {
-                let (directory, folders) = try Self.open(path, fileSystem, logger)
+                let fence = FencedFileSystem(fileSystem)
+                // Twice, because a directory that is left out now stays out until the next start.
+                let (directory, folders, properties) =
+                    if let opened = try? Self.open(path, fence, logger) {
+                        opened
+                    } else {
+                        try Self.open(path, fence, logger)
+                    }
                 leftoverCopies.append(try directory.futureFolders())
                 for folder in folders {
                     if let other = placement.disk[folder] {
@@ -142,7 +90,7 @@ final class ReplicaDisks: Sendable {
                         placement.disk[folder] = disks.count
                     }
                 }
-                let disk = ReplicaDisk(directory: directory)
+                let disk = ReplicaDisk(directory: directory, fence: fence, properties: properties)
                 // Before anything is written there.
                 disk.checkRoom()
                 disks.append(disk)
@@ -163,7 +111,8 @@ final class ReplicaDisks: Sendable {
         placement.counts = disks.indices.map { index in
             placement.disk.values.count { $0 == index }
         }
-        self.disks = disks
+        current = Mutex(disks)
+        self.fileSystem = fileSystem
         self.unusable = unusable
         self.required = required
         self.leftoverCopies = leftoverCopies
@@ -172,9 +121,23 @@ final class ReplicaDisks: Sendable {
         strays = Mutex(disks.map { _ in [] })
     }
 
-    private static func open(
+    /// The bytes of a directory's `meta.properties`.
+    static func properties(in path: String, _ fileSystem: any FileSystem) throws(LogError)
+        -> [UInt8]?
+    {
+        do throws(FileError) {
+            return try fileSystem.readFile("\(path)/\(MetaProperties.fileName)")
+        } catch {
+            throw .io(error)
+        }
+    }
+
+    static func open(
         _ path: String, _ fileSystem: any FileSystem, _ logger: Logger
-    ) throws(LogError) -> (LogDirectory, [PartitionFolder]) {
+    ) throws(LogError) -> (
+        directory: LogDirectory, folders: [PartitionFolder], properties: [UInt8]?
+    ) {
+        let properties = try Self.properties(in: path, fileSystem)
         let directory = try LogDirectory.open(path, fileSystem: fileSystem)
         let folders = try directory.partitionFolders()
         do throws(LogError) {
@@ -186,11 +149,12 @@ final class ReplicaDisks: Sendable {
                 "can't note that logs are deleted",
                 metadata: ["directory": "\(path)", "error": "\(error)"])
         }
-        return (directory, folders)
+        return (directory, folders, properties)
     }
 
     /// Calls `body` once for each log directory that fails, on the thread that finds it out.
     func onFailure(_ body: @escaping @Sendable (ReplicaDisk, LogError) -> Void) {
+        observers.withLock { $0.onFailure = body }
         for disk in disks {
             disk.directory.health.onFailure { error in body(disk, error) }
         }
@@ -198,6 +162,7 @@ final class ReplicaDisks: Sendable {
 
     /// Calls `body` whenever a disk becomes full, with the reason, or has room again; any thread.
     func onRoomChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
+        observers.withLock { $0.onRoomChange = body }
         for disk in disks { disk.onRoomChange(body) }
     }
 
@@ -240,7 +205,7 @@ final class ReplicaDisks: Sendable {
     ///   loss would go unnoticed.
     func openLog(
         _ folder: PartitionFolder, topicID: TopicID, brokerEpoch: BrokerEpoch = .none,
-        config: LogConfig, mayCreate: Bool = true
+        config: LogConfig, mayCreate: Bool = true, recovery: RecoveryOptions = RecoveryOptions()
     ) throws(LogError) -> (log: Log, disk: ReplicaDisk, report: RecoveryReport?) {
         guard !placement.withLock({ $0.undecided.contains(folder) }) else {
             throw .offline(
@@ -249,9 +214,9 @@ final class ReplicaDisks: Sendable {
         }
         // Once the directory is back there would be two logs of one registration, and the older might count.
         let id = TopicPartition(topic: topicID, partition: folder.partition)
-        guard !placement.withLock({ $0.leftBehind.contains(id) }) else {
+        guard placement.withLock({ $0.leftBehind[id] == nil }) else {
             throw .offline(
-                "its earlier log is in a log directory that failed; restart the broker to begin a new one"
+                "its earlier log is in a log directory that failed, and is not reopened yet"
             )
         }
         /// Where records were that may have been this partition's, and are set aside.
@@ -263,7 +228,7 @@ final class ReplicaDisks: Sendable {
             {
                 // The directory's notes on a log stay when somebody removes its folder.
                 guard !disk.directory.hasFolder(folder.name), disk.directory.hasFolder(".") else {
-                    return try open(folder, identity, on: disk, config: config)
+                    return try open(folder, identity, on: disk, config, recovery)
                 }
                 forget(folder)
                 lostOn = disk
@@ -274,7 +239,9 @@ final class ReplicaDisks: Sendable {
         if let disk = try bringBack(folder, topicID: topicID),
             let identity = try disk.directory.identity(of: folder.name)
         {
-            return try open(folder, identity, on: disk, config: config)
+            // What is known of an abandoned log says nothing about this one.
+            let recovery = RecoveryOptions(failsIfUnreadable: recovery.failsIfUnreadable)
+            return try open(folder, identity, on: disk, config, recovery)
         }
         guard mayCreate else {
             throw .offline("it is in none of the log directories that can be used")
@@ -303,7 +270,8 @@ final class ReplicaDisks: Sendable {
     }
 
     private func open(
-        _ folder: PartitionFolder, _ identity: LogIdentity, on disk: ReplicaDisk, config: LogConfig
+        _ folder: PartitionFolder, _ identity: LogIdentity, on disk: ReplicaDisk,
+        _ config: LogConfig, _ recovery: RecoveryOptions
     ) throws(LogError) -> (log: Log, disk: ReplicaDisk, report: RecoveryReport?) {
         if !identity.isFromFile {
             logger.warning(
@@ -311,7 +279,8 @@ final class ReplicaDisks: Sendable {
                 metadata: ["path": "\(disk.directory.path)/\(folder.name)"])
             try disk.directory.repairMetadata(of: folder.name)
         }
-        let (log, report) = try disk.directory.openLog(folder.name, config: config)
+        let (log, report) = try disk.directory.openLog(
+            folder.name, config: config, options: recovery)
         return (log, disk, report)
     }
 
@@ -322,6 +291,11 @@ final class ReplicaDisks: Sendable {
         placement.withLock { $0.disk[folder] }.map { disks[$0] }
     }
 
+    /// The position of a directory in `disks`, also for a failed one that has been replaced.
+    func position(of disk: ReplicaDisk) -> Int? {
+        disks.firstIndex { $0.directory.path == disk.directory.path }
+    }
+
     /// Gives these directories no new logs as long as there are others.
     func cordon(_ paths: Set<String>) {
         placement.withLock { $0.cordoned = paths }
@@ -330,6 +304,7 @@ final class ReplicaDisks: Sendable {
     /// Chooses a directory for a new log: the one with the fewest, and of those the one with the most
     /// free space; while there are others, none that is nearly full or cordoned.
     private func place(_ folder: PartitionFolder) -> ReplicaDisk {
+        let disks = self.disks
         // Without the lock, since it asks the file systems; not where there is nothing to choose.
         let spaces = disks.map { disk in
             disk.hasFailed || disks.count == 1
@@ -359,7 +334,7 @@ final class ReplicaDisks: Sendable {
 
     /// The log of a partition is on another disk now.
     func moved(_ folder: PartitionFolder, to disk: ReplicaDisk) {
-        guard let index = disks.firstIndex(where: { $0 === disk }) else { return }
+        guard let index = position(of: disk) else { return }
         placement.withLock { placement in
             if let old = placement.disk.updateValue(index, forKey: folder) {
                 placement.counts[old] -= 1
@@ -369,10 +344,7 @@ final class ReplicaDisks: Sendable {
     }
 
     func forget(_ folder: PartitionFolder) {
-        placement.withLock { placement in
-            guard let index = placement.disk.removeValue(forKey: folder) else { return }
-            placement.counts[index] -= 1
-        }
+        placement.withLock { $0.forget(folder) }
     }
 
     /// How many bytes of logs still have to be checked before all can be used, about.

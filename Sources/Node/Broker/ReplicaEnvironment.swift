@@ -10,6 +10,7 @@ final class ReplicaEnvironment: Sendable {
     let proposals: ReplicaProposals
     let reports: ReplicaReports
     let lostRecords = LostRecords()
+    let unreadableLogs = UnreadableLogs()
     let fetchMemory: FetchMemory
     /// What clients read from this broker.
     let servedBytes = ServedBytes()

@@ -18,8 +18,8 @@ enum ReplicaEvent: Sendable {
     /// The log is open, and good only up to some offset.
     case openedDamaged(DamagedLog, highWatermark: Offset)
     case openingFailed(LogError)
-    /// The log directory can't be used any more.
-    case diskFailed(LogError)
+    /// A log directory has failed, which may be this replica's.
+    case diskFailed(ReplicaDisk, LogError)
     /// The disk has become full, or has room again.
     case roomChanged
     /// The controller has answered that it knows of the damage.
@@ -42,8 +42,8 @@ extension Replica {
             tookDamage(damaged, highWatermark: highWatermark)
         case .openingFailed(let error):
             failedToOpen("\(error)")
-        case .diskFailed(let error):
-            goOffline("\(error)")
+        case .diskFailed(let disk, let error):
+            directoryFailed(disk, error)
         case .roomChanged:
             roomChanged()
         case .damageKnown:

@@ -23,7 +23,10 @@ extension ReplicaManager {
     /// Has the logs of replicas opened, or made, on storage threads.
     ///
     /// - Parameter isUrgent: whether somebody may be waiting for them; the others come after all that are.
-    func open(_ replicas: [Replica], isUrgent: Bool) {
+    func open(
+        _ replicas: [Replica], isUrgent: Bool,
+        recovery: RecoveryOptions = RecoveryOptions(failsIfUnreadable: true)
+    ) {
         let epoch = brokerEpoch
         var waiting: [LogOpening] = []
         for replica in replicas {
@@ -36,7 +39,7 @@ extension ReplicaManager {
             waiting.append(
                 LogOpening(
                     replica: replica, absence: absence, brokerEpoch: epoch,
-                    isAwaited: awaitedOpenings.contains(replica.id)))
+                    isAwaited: awaitedOpenings.contains(replica.id), recovery: recovery))
         }
         let threads = waitingOpenings.add(
             waiting, isUrgent: isUrgent, maxThreads: max(1, options.storageThreads))
@@ -64,7 +67,7 @@ extension ReplicaManager {
             guard !openings.isStopping else { throw .closed }
             let (log, disk, report) = try disks.openLog(
                 folder, topicID: replica.id.topic, brokerEpoch: opening.brokerEpoch, config: config,
-                mayCreate: opening.absence != .offline)
+                mayCreate: opening.absence != .offline, recovery: opening.recovery)
             // Without a report the log has just been made.
             if report == nil, opening.absence == .lost { reportLost(replica) }
             note(report, of: folder)
@@ -78,7 +81,19 @@ extension ReplicaManager {
                         "partition": "\(folder)", "offset": "\(offset)", "error": "\(error)",
                     ])
                 let damaged = DamagedLog(
-                    opened: opened, offset: offset, endsThere: report?.lacksOnlyItsEnd ?? false)
+                    opened: opened, offset: offset, endsThere: report?.lacksOnlyItsEnd ?? false,
+                    readError: report?.readError)
+                result = .success((.damaged(damaged), highWatermark))
+            } else if let known = opening.recovery.abandoned, log.logEndOffset < known.requiredEnd {
+                logger.error(
+                    "records that may be committed were lost when the log directory failed",
+                    metadata: [
+                        "partition": "\(folder)", "from": "\(log.logEndOffset)",
+                        "to": "\(known.requiredEnd)",
+                    ])
+                let damaged = DamagedLog(
+                    opened: opened, offset: log.logEndOffset, endsThere: true,
+                    lacksOnlyUnsynced: log.logEndOffset >= known.durableEnd)
                 result = .success((.damaged(damaged), highWatermark))
             } else {
                 result = .success((.sound(opened), highWatermark))
@@ -147,6 +162,7 @@ extension ReplicaManager {
                     openings.end()
                 }
             case .opening, .open, .paused, .offline:
+                environment.unreadableLogs.set(nil, for: replica.name)
                 switch opening {
                 case .sound:
                     replica.handle(.opened(opened, highWatermark: highWatermark))
@@ -164,42 +180,30 @@ extension ReplicaManager {
             case .opening, .open, .paused, .offline:
                 if !openings.isStopping {
                     replica.handle(.openingFailed(error))
-                    switch StorageVerdict(error, during: .open) {
-                    case .tryAgain, .noRoom:
-                        openAgain(replica)
-                    case .refused, .replicaDamaged, .replicaOffline, .directoryOffline,
-                        .brokerStops:
-                        break
-                    }
+                    environment.unreadableLogs.set(
+                        error.isUnreadable ? error : nil, for: replica.name)
+                    if Self.mayPass(error) { replica.openAgainLater() }
                 }
                 openings.end()
             }
         }
     }
 
-    /// Tries again after a pause: what kept the log from being opened may have passed by then.
-    private func openAgain(_ replica: Replica) {
-        replica.failedOpenings += 1
-        replica.eventLoop.scheduleTask(in: Self.pause(after: replica.failedOpenings)) { [self] in
-            guard replica.beginOpeningAgain() else { return }
-            controlLoop.execute { [self] in open(replica) }
+    /// Whether a log that could not be opened because of `error` may open later without an operator.
+    private static func mayPass(_ error: LogError) -> Bool {
+        switch StorageVerdict(error, during: .open) {
+        case .tryAgain, .noRoom, .unreadable, .directoryOffline:
+            return true
+        case .refused, .replicaDamaged, .replicaOffline, .brokerStops:
+            // Its directory has failed, and may be reopened.
+            if case .offline = error { return true }
+            return false
         }
     }
 
     /// How long to wait before something is tried again that failed so often: seconds, and more each time.
     static func pause(after failures: Int) -> TimeAmount {
         .seconds(min(10, 1 << min(max(0, failures - 1), 4)))
-    }
-
-    /// Takes every replica on a log directory that has failed out of service; any thread.
-    func diskFailed(_ disk: ReplicaDisk, _ error: LogError) {
-        for shard in shards {
-            shard.eventLoop.execute {
-                for replica in shard.replicas.values where replica.inService?.disk === disk {
-                    replica.handle(.diskFailed(error))
-                }
-            }
-        }
     }
 
     // MARK: Removing

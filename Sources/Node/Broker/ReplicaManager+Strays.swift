@@ -55,6 +55,8 @@ extension Replica {
         guard case .offline(let outage) = phase,
             case .damaged(let damaged, _, _) = outage.place, damaged.opened.log.byteCount == 0
         else { return nil }
+        // What was known of this log says nothing about the one that replaces it.
+        abandonedLog = nil
         return giveDamagedLogAway()?.opened
     }
 }

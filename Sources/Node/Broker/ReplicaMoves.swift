@@ -170,6 +170,13 @@ extension ReplicaManager {
         _ move: ReplicaMoves.Move, _ copy: LogCopy, from source: ReplicaDisk
     ) throws(LogError) {
         let replica = move.replica
+        // Neither directory is reopened, should it fail, until it is settled which of the two logs counts.
+        let fences = [source.fence, move.target.fence].filter { $0.beginWriting() }
+        defer { for fence in fences { fence.endWriting() } }
+        guard fences.count == 2 else {
+            copy.abandon()
+            throw .offline("a log directory failed during the move")
+        }
         var paused: (opened: OpenedLog, highWatermark: Offset)?
         while paused == nil {
             switch onLoop(replica, { $0.pause() }) {
@@ -200,7 +207,8 @@ extension ReplicaManager {
             let disk = failure == nil ? move.target : source
             var config = LogConfig()
             replica.initialSettings.apply(to: &config)
-            let (log, report) = try disk.directory.openLog(folder.name, config: config)
+            let (log, report) = try disk.directory.openLog(
+                folder.name, config: config, options: RecoveryOptions(failsIfUnreadable: true))
             let opened = OpenedLog(log: log, disk: disk)
             if case .damaged(let offset, _) = report.outcome {
                 result = .success(
@@ -209,7 +217,9 @@ extension ReplicaManager {
                 result = .success((.sound(opened), highWatermark))
             }
         } catch {
-            result = .failure(error)
+            // The replica abandons a log of a failed directory, for which it needs to know what is durable.
+            let isAbandoned = failure != nil && source.hasFailed
+            result = isAbandoned ? .success((.sound(opened), highWatermark)) : .failure(error)
         }
         replica.eventLoop.execute { self.opened(replica, result) }
         if let failure { throw failure }

@@ -13,12 +13,15 @@ enum StorageVerdict: Equatable, CaseIterable {
     case tryAgain
     /// The directory's disk is full: nothing is written there until there is room again.
     case noRoom
-    /// Records of this log are bad, missing or unreadable: it leaves service, is looked through, and what
-    /// is bad is fetched again from another replica.
+    /// A read of this log has failed, and nothing is known to be corrupt: it stays in service, and the read is
+    /// retried (S15).
+    case unreadable
+    /// Records of this log are bad or missing: it leaves service, is looked through, and what is bad is
+    /// fetched again from another replica.
     case replicaDamaged
     /// This log can't be used until a person has looked at it; nothing is known to be wrong beside it.
     case replicaOffline
-    /// Nothing in the log directory can be relied on before the broker has been started anew.
+    /// Nothing in the log directory can be relied on until it has been reopened (S16).
     case directoryOffline
     /// The broker can't do its work, whatever it leaves out.
     case brokerStops
@@ -70,7 +73,7 @@ enum StorageVerdict: Equatable, CaseIterable {
         case .unexpectedFile, .inUse:
             self = work == .openDirectory ? .brokerStops : .replicaOffline
         case .io(let cause):
-            self.init(cause, during: work)
+            self = error.isUnreadable && work == .use ? .unreadable : Self(cause, during: work)
         }
     }
 
@@ -85,7 +88,7 @@ enum StorageVerdict: Equatable, CaseIterable {
         } else {
             switch work {
             case .use, .flush:
-                // A bad sector concerns one file; a failed write concerns the whole disk.
+                // A missing file concerns one log; a failed write concerns the whole disk.
                 self = cause.isFailedWrite ? .directoryOffline : .replicaDamaged
             case .open:
                 // The log may be there again when somebody has mended or mounted what it is on.

@@ -50,9 +50,7 @@ struct NodeService: Sendable {
     private var problems: [String] {
         let bad = replicas.disks.disks.compactMap { disk -> String? in
             let path = disk.directory.path
-            if let failure = disk.directory.health.failure {
-                return "log directory \(path) failed: \(failure)"
-            }
+            if let finding = disk.failureFinding { return finding }
             return disk.isFull ? "log directory \(path) is full; free some space there" : nil
         }
         let strays = replicas.disks.strayCount
@@ -62,7 +60,7 @@ struct NodeService: Sendable {
             : [
                 "\(strays) logs are set aside; `millrace topic restore` shows them and brings them back"
             ]
-        return bad
+        return bad + replicas.environment.unreadableLogs.findings
             + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }
             + setAside + replicas.stalls + measures.problems
             + replicas.environment.lostRecords.notes

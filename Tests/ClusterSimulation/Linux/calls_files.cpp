@@ -76,6 +76,7 @@ struct Place {
         disk = findDisk(self->process->machine, path, rest);
         if (!disk) return;
         use(disk);
+        if (rest.ends_with("/.")) rest.pop_back();
         while (!rest.empty() && rest.back() == '/') rest.pop_back();
         auto slash = rest.rfind('/');
         if (slash == String::npos) {
