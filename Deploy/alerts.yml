@@ -119,6 +119,14 @@ groups:
           description: >-
             `millrace group describe {{ $labels.group }}` shows which members have which partitions. Start more members,
             or look why a partition stands still; a group that nobody needs any more is deleted by `millrace group delete`.
+      - alert: MillraceShareGroupBlocked
+        expr: sum by (reason) (millrace_share_groups_blocked) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} share groups are blocked: {{ $labels.reason }}."
+          description: >-
+            `millrace cluster` names the groups, and `millrace group describe GROUP` says for each partition what to do.
       - alert: MillraceSlowWrites
         expr: >-
           histogram_quantile(0.99, sum by (le) (rate(millrace_call_duration_seconds_bucket{method=~".*Produce"}[5m]))) > 1

@@ -40,6 +40,8 @@ public struct QueueDescription: Sendable, Hashable {
         /// Of the records in between, how many are not done, and how many of these wait for their time.
         public var unfinished: Int32
         public var delayed: Int32
+        /// How many of the unfinished records wait for an earlier record with their key.
+        public var behindKey: Int32
         /// How many were rejected or delivered too often.
         public var givenUp: Int64
         /// How many were deleted from the topic before they were done.
@@ -47,11 +49,21 @@ public struct QueueDescription: Sendable, Hashable {
         public var held: [Held]
     }
 
+    /// A partition in which the group does not make progress.
+    public struct Blocked: Sendable, Hashable {
+        public var partition: TopicPartition
+        /// Such as `backlog_limit`; queues.proto lists the reasons.
+        public var reason: String
+        /// The details, and what to do next.
+        public var message: String
+    }
+
     public var name: String
     public var settings: QueueSettings
     /// Those that hold records or wait for some.
     public var workers: [String]
     public var partitions: [Partition]
+    public var blocked: [Blocked]
 }
 
 /// Share groups from outside.
@@ -202,13 +214,18 @@ extension QueueDescription {
                     name: TopicPartition(topic: wire.topic, partition: wire.partition),
                     startOffset: wire.startOffset,
                     nextOffset: wire.nextOffset, unfinished: wire.unfinished, delayed: wire.delayed,
-                    givenUp: wire.givenUp, missed: wire.missed,
+                    behindKey: wire.behindKey, givenUp: wire.givenUp, missed: wire.missed,
                     held: wire.held.map {
                         Held(
                             offsets: $0.offset..<max($0.offset, $0.offset &+ Int64($0.count)),
                             worker: $0.worker,
                             since: $0.since, deliveryCount: $0.deliveryCount)
                     })
+            },
+            blocked: wire.blocked.map {
+                Blocked(
+                    partition: TopicPartition(topic: $0.topic, partition: $0.partition),
+                    reason: $0.reason, message: $0.message)
             })
     }
 }

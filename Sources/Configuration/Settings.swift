@@ -521,6 +521,12 @@ package struct Settings: Sendable {
     package let groupMaxSize = Setting(
         broker: "group.max.size", .integer(1...Int64(Int32.max)), default: 10_000,
         documentation: "The most members that a group may have.")
+    package let shareMaxUnfinishedRecords = Setting(
+        broker: "share.coordinator.max.unfinished.records", .integer(0...Int64(Int32.max)),
+        default: 4_000_000,
+        documentation:
+            "The most unfinished records that a broker tracks for all its share groups, at about 100 bytes of "
+            + "memory each. Beyond it, a group stops reading a partition in which it has 9,000.")
     package let offsetsRetentionMinutes = Setting(
         broker: "offsets.retention.minutes", .integer(1...Int64(Int32.max), unit: "minutes"),
         default: Int64(10_080),

@@ -16,7 +16,8 @@ package enum MetadataFeatures {
     /// - 5: partitions that are reassigned, why each leader was elected, several listeners of a broker, users,
     ///   access rules and quotas, transactions and share groups.
     /// - 6: eligible leader replicas whose brokers have started without proof of a clean stop.
-    /// - 7: partitions that are pinned to the replicas that an operator has chosen.
+    /// - 7: partitions that are pinned to the replicas that an operator has chosen, and the state of share groups
+    ///   in pages.
     package static let supported: ClosedRange<Int32> = 1...7
 
     /// From this level on registrations say which levels their broker supports.
@@ -47,6 +48,8 @@ package enum MetadataFeatures {
     package static let transactions: Int32 = 5
     /// From this level on every broker can coordinate share groups.
     package static let shareGroups: Int32 = 5
+    /// From this level on the unfinished records of share groups are stored in pages.
+    package static let shareGroupPages: Int32 = 7
     /// From this level on partitions say which of their eligible replicas have to compare their logs before one leads.
     package static let unprovenReplicas: Int32 = 6
     /// From this level on partitions say whether an operator has chosen their replicas.

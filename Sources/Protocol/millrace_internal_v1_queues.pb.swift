@@ -58,14 +58,30 @@ package nonisolated struct WireQueuePartitionValue: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Below this offset everything is done that is not in `unfinished`.
+  /// Below this offset everything is done that is neither in `unfinished` nor in a page.
   package var nextOffset: Int64 = 0
 
+  /// Empty from metadata level 7 on, where pages have them.
   package var unfinished: [WireUnfinishedRun] = []
 
   package var givenUp: Int64 = 0
 
   package var missed: Int64 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// The unfinished records among 32 consecutive offsets; from metadata level 7 on.
+///
+/// Its key names the partition, a slot and the group. Slots are reused, so that keys do not accumulate in the topic.
+package nonisolated struct WireQueuePageValue: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var unfinished: [WireUnfinishedRun] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -84,7 +100,7 @@ package nonisolated struct WireUnfinishedRun: Sendable {
 
   package var deliveries: Int32 = 0
 
-  /// Not before this time, in milliseconds since 1970, after a release.
+  /// Not before this time, in milliseconds since 1970: after a release, and in pages also by `deliver-after`.
   package var dueAt: Int64 = 0
 
   /// Who holds them, and since when.
@@ -101,6 +117,9 @@ package nonisolated struct WireUnfinishedRun: Sendable {
   package var hasDeadBecause: Bool {self._deadBecause != nil}
   /// Clears the value of `deadBecause`. Subsequent reads from it will return its default value.
   package mutating func clearDeadBecause() {self._deadBecause = nil}
+
+  /// In the pages of a group that is ordered by key: 0 if the key is not known, 1 for no key, else its FNV-1a hash.
+  package var keyHash: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -217,9 +236,39 @@ nonisolated extension WireQueuePartitionValue: SwiftProtobuf.Message, SwiftProto
   }
 }
 
+nonisolated extension WireQueuePageValue: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".QueuePageValue"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}unfinished\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.unfinished) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.unfinished.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.unfinished, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireQueuePageValue, rhs: WireQueuePageValue) -> Bool {
+    if lhs.unfinished != rhs.unfinished {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".UnfinishedRun"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}count\0\u{1}deliveries\0\u{3}due_at\0\u{1}worker\0\u{3}held_since\0\u{3}dead_because\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}count\0\u{1}deliveries\0\u{3}due_at\0\u{1}worker\0\u{3}held_since\0\u{3}dead_because\0\u{3}key_hash\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -234,6 +283,7 @@ nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._M
       case 5: try { try decoder.decodeSingularStringField(value: &self.worker) }()
       case 6: try { try decoder.decodeSingularInt64Field(value: &self.heldSince) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self._deadBecause) }()
+      case 8: try { try decoder.decodeSingularSFixed64Field(value: &self.keyHash) }()
       default: break
       }
     }
@@ -265,6 +315,9 @@ nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._M
     try { if let v = self._deadBecause {
       try visitor.visitSingularStringField(value: v, fieldNumber: 7)
     } }()
+    if self.keyHash != 0 {
+      try visitor.visitSingularSFixed64Field(value: self.keyHash, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -276,6 +329,7 @@ nonisolated extension WireUnfinishedRun: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.worker != rhs.worker {return false}
     if lhs.heldSince != rhs.heldSince {return false}
     if lhs._deadBecause != rhs._deadBecause {return false}
+    if lhs.keyHash != rhs.keyHash {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

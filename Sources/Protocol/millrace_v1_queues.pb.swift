@@ -469,11 +469,43 @@ package nonisolated struct WireQueueDescription: Sendable {
 
   package var partitions: [WireQueuePartitionDescription] = []
 
+  /// The partitions in which the group does not make progress, once for each reason.
+  package var blocked: [WireBlockedQueuePartition] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _settings: WireQueueSettings? = nil
+}
+
+package nonisolated struct WireBlockedQueuePartition: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var topic: String = String()
+
+  package var partition: Int32 {
+    get {_partition ?? 0}
+    set {_partition = newValue}
+  }
+  /// Returns true if `partition` has been explicitly set.
+  package var hasPartition: Bool {self._partition != nil}
+  /// Clears the value of `partition`. Subsequent reads from it will return its default value.
+  package mutating func clearPartition() {self._partition = nil}
+
+  /// One of backlog_limit, metadata_level, lock_limit, held_key, read_failure and dead_letter_failure.
+  package var reason: String = String()
+
+  /// The details, and what to do next.
+  package var message: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _partition: Int32? = nil
 }
 
 package nonisolated struct WireQueuePartitionDescription: Sendable {
@@ -524,6 +556,9 @@ package nonisolated struct WireQueuePartitionDescription: Sendable {
   package var missed: Int64 = 0
 
   package var held: [WireHeldRecords] = []
+
+  /// Of the unfinished records, those that wait for an earlier record with their key.
+  package var behindKey: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1186,7 +1221,7 @@ nonisolated extension WireDescribeQueueRequest: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension WireQueueDescription: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".QueueDescription"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}settings\0\u{1}workers\0\u{1}partitions\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}settings\0\u{1}workers\0\u{1}partitions\0\u{1}blocked\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1198,6 +1233,7 @@ nonisolated extension WireQueueDescription: SwiftProtobuf.Message, SwiftProtobuf
       case 2: try { try decoder.decodeSingularMessageField(value: &self._settings) }()
       case 3: try { try decoder.decodeRepeatedStringField(value: &self.workers) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.partitions) }()
+      case 5: try { try decoder.decodeRepeatedMessageField(value: &self.blocked) }()
       default: break
       }
     }
@@ -1220,6 +1256,9 @@ nonisolated extension WireQueueDescription: SwiftProtobuf.Message, SwiftProtobuf
     if !self.partitions.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.partitions, fieldNumber: 4)
     }
+    if !self.blocked.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.blocked, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1228,6 +1267,56 @@ nonisolated extension WireQueueDescription: SwiftProtobuf.Message, SwiftProtobuf
     if lhs._settings != rhs._settings {return false}
     if lhs.workers != rhs.workers {return false}
     if lhs.partitions != rhs.partitions {return false}
+    if lhs.blocked != rhs.blocked {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireBlockedQueuePartition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".BlockedQueuePartition"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}reason\0\u{1}message\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.topic) }()
+      case 2: try { try decoder.decodeSingularInt32Field(value: &self._partition) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.reason) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.message) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.topic.isEmpty {
+      try visitor.visitSingularStringField(value: self.topic, fieldNumber: 1)
+    }
+    try { if let v = self._partition {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 2)
+    } }()
+    if !self.reason.isEmpty {
+      try visitor.visitSingularStringField(value: self.reason, fieldNumber: 3)
+    }
+    if !self.message.isEmpty {
+      try visitor.visitSingularStringField(value: self.message, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireBlockedQueuePartition, rhs: WireBlockedQueuePartition) -> Bool {
+    if lhs.topic != rhs.topic {return false}
+    if lhs._partition != rhs._partition {return false}
+    if lhs.reason != rhs.reason {return false}
+    if lhs.message != rhs.message {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1235,7 +1324,7 @@ nonisolated extension WireQueueDescription: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".QueuePartitionDescription"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{3}start_offset\0\u{3}next_offset\0\u{1}unfinished\0\u{1}delayed\0\u{3}given_up\0\u{1}missed\0\u{1}held\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{3}start_offset\0\u{3}next_offset\0\u{1}unfinished\0\u{1}delayed\0\u{3}given_up\0\u{1}missed\0\u{1}held\0\u{3}behind_key\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1252,6 +1341,7 @@ nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, Swif
       case 7: try { try decoder.decodeSingularInt64Field(value: &self.givenUp) }()
       case 8: try { try decoder.decodeSingularInt64Field(value: &self.missed) }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.held) }()
+      case 10: try { try decoder.decodeSingularInt32Field(value: &self.behindKey) }()
       default: break
       }
     }
@@ -1289,6 +1379,9 @@ nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, Swif
     if !self.held.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.held, fieldNumber: 9)
     }
+    if self.behindKey != 0 {
+      try visitor.visitSingularInt32Field(value: self.behindKey, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1302,6 +1395,7 @@ nonisolated extension WireQueuePartitionDescription: SwiftProtobuf.Message, Swif
     if lhs.givenUp != rhs.givenUp {return false}
     if lhs.missed != rhs.missed {return false}
     if lhs.held != rhs.held {return false}
+    if lhs.behindKey != rhs.behindKey {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

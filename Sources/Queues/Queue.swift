@@ -15,17 +15,39 @@ package struct Queue: Sendable {
         var kind: QueueRead.Kind
     }
 
+    /// What each step has to know of all partitions, also of those that it does not change.
+    private struct Summary: Sendable {
+        var lockEnd: MonotonicTime
+        var dueTime: Int64
+        var hasReady: Bool
+        var unfinishedCount: Int
+
+        init(_ partition: QueuePartition) {
+            lockEnd = partition.backlog.firstLock?.end ?? .distantFuture
+            dueTime = partition.backlog.firstDueTime ?? .max
+            hasReady = partition.backlog.readyBytes > 0
+            unfinishedCount = partition.backlog.count
+        }
+    }
+
     let name: String
     package internal(set) var settings = QueueSettings()
+    /// In all partitions.
+    private(set) var unfinishedCount = 0
     package private(set) var partitions: [TopicPartition: QueuePartition] = [:]
     /// The longest waiting first.
     var waiting: [Waiting] = []
     /// The partitions of which something has to be written down.
     var changed: Set<TopicPartition> = []
-    /// Of each partition that has not changed since it was made.
-    private var surveys: [TopicPartition: QueuePartition.Survey] = [:]
-    private var unsurveyed: Set<TopicPartition> = []
+    private var summaries: [TopicPartition: Summary] = [:]
+    /// The partitions that have changed since `settle`.
+    private var unsettled: Set<TopicPartition> = []
+    /// The partitions of which records were read since `settle`.
+    private var justRead: Set<TopicPartition> = []
     private var reading: Set<Reading> = []
+    private var readFailures: [Reading: RepeatedFailure] = [:]
+    /// When it is next checked whether retention has deleted the backlog of a full partition.
+    private var probeAt = MonotonicTime.zero
     /// Where the workers want to begin who last asked for a partition that is new to the group.
     private var workersStartAtEnd = false
     /// So that no partition is always looked into first.
@@ -34,6 +56,9 @@ package struct Queue: Sendable {
     private var idleAt = MonotonicTime.distantFuture
 
     private static let idleTime = Duration.seconds(60)
+    private static let probeInterval = Duration.seconds(10)
+    /// A read that has not failed again for this long is no longer being tried.
+    private static let failureLifetime = Duration.seconds(60)
 
     init(name: String) {
         self.name = name
@@ -41,8 +66,24 @@ package struct Queue: Sendable {
 
     /// Those that hold records or wait for some.
     package var workers: [String] {
-        let holding = partitions.values.flatMap { $0.entries.compactMap(\.worker) }
+        let holding = partitions.values.flatMap { $0.backlog.held.compactMap(\.worker) }
         return Set(holding + waiting.map(\.request.worker)).sorted()
+    }
+
+    /// Why the group does not make progress, in the order of the partitions.
+    func blockages(_ limits: QueueLimits, at time: Moment) -> [(TopicPartition, QueueBlockage)] {
+        var reasons: [TopicPartition: String] = [:]
+        for (read, failure) in readFailures
+        where failure.latest >= failure.since + QueueBlockage.threshold
+            && time.now < failure.latest + Self.failureLifetime
+        {
+            reasons[read.partition] = min(reasons[read.partition] ?? failure.reason, failure.reason)
+        }
+        return Set(partitions.keys).union(reasons.keys).sorted().flatMap { id in
+            var found = partitions[id]?.blockages(limits, at: time) ?? []
+            if let reason = reasons[id] { found.append(.readFailure(reason)) }
+            return found.map { (id, $0) }
+        }
     }
 
     /// How much of a partition is read at a time, so that all of them together keep some tens of megabytes at most.
@@ -52,11 +93,37 @@ package struct Queue: Sendable {
 
     // MARK: Changes
 
-    /// - Parameter partition: `nil` forgets it.
-    mutating func set(_ partition: QueuePartition?, for id: TopicPartition) {
+    /// Begins a partition that is new to the group at this offset.
+    mutating func begin(_ id: TopicPartition, at next: Offset) {
+        guard partitions[id] == nil else { return }
+        add(QueuePartition(next: next, hasChanged: true), for: id)
+    }
+
+    mutating func add(_ partition: QueuePartition, for id: TopicPartition) {
         partitions[id] = partition
-        surveys[id] = nil
-        unsurveyed.insert(id)
+        change(id) { [settings] in $0.backlog.order(byKey: settings.isOrderedByKey) }
+    }
+
+    /// Forgets a partition.
+    ///
+    /// - Returns: the tombstones of its keys. The header's must be written first: a header without its pages would say
+    ///   that their records are done.
+    mutating func remove(_ id: TopicPartition) -> (header: StoredRecord, pages: [StoredRecord]) {
+        let key = QueueRecord.Key(group: name, id: id)
+        let slots = partitions.removeValue(forKey: id)?.layout.usedSlots ?? []
+        unfinishedCount -= summaries.removeValue(forKey: id)?.unfinishedCount ?? 0
+        changed.remove(id)
+        return (key.header(nil), slots.map { key.page($0, nil) })
+    }
+
+    mutating func takeRecords(usesPages: Bool) -> [StoredRecord] {
+        var records: [StoredRecord] = []
+        for id in changed.sorted() {
+            let key = QueueRecord.Key(group: name, id: id)
+            records += partitions[id]?.takeRecords(key, usesPages: usesPages) ?? []
+        }
+        changed = []
+        return records
     }
 
     /// - Returns: `nil` if the group has nothing to do with the partition.
@@ -68,7 +135,10 @@ package struct Queue: Sendable {
         let result = body(&partitions.values[index])
         if partitions.values[index].hasChanged { changed.insert(id) }
         partitions.values[index].hasChanged = false
-        unsurveyed.insert(id)
+        let summary = Summary(partitions.values[index])
+        let old = summaries.updateValue(summary, forKey: id)
+        unfinishedCount += summary.unfinishedCount - (old?.unfinishedCount ?? 0)
+        unsettled.insert(id)
         return result
     }
 
@@ -76,22 +146,29 @@ package struct Queue: Sendable {
         for id in Array(partitions.keys) { change(id, body) }
     }
 
-    mutating func take(_ outcome: QueueRead.Outcome, of read: QueueRead) {
-        reading.remove(Reading(partition: read.partition, kind: read.kind))
+    mutating func take(
+        _ outcome: QueueRead.Outcome, of read: QueueRead, _ limits: QueueLimits, at time: Moment
+    ) {
+        let key = Reading(partition: read.partition, kind: read.kind)
+        reading.remove(key)
+        // A dead record may wait for this read, whatever its outcome, also while no worker asks.
+        if read.kind == .again { unsettled.insert(read.partition) }
+        let earlier = readFailures.removeValue(forKey: key)
         switch outcome {
         case .nothing:
             break
+        case .failed(let reason):
+            let isRepeated = earlier.map { time.now < $0.latest + Self.failureLifetime } ?? false
+            readFailures[key] = RepeatedFailure(
+                reason, at: time.now, after: isRepeated ? earlier : nil)
         case .records(let records, let end):
-            change(read.partition) {
-                $0.take(records, from: read.offset, to: end, keeping: 4 * read.maxBytes)
-            }
-        case .bounds(let start, let end) where read.kind != .bounds:
+            change(read.partition) { $0.take(records, of: read, to: end, limits, at: time) }
+            justRead.insert(read.partition)
+        case .bounds(let start, let end) where partitions[read.partition] != nil:
             change(read.partition) { $0.fit(into: start, end, readAt: read.offset) }
         case .bounds(let start, let end):
-            guard partitions[read.partition] == nil else { return }
-            let next = settings.startsAtEnd ?? workersStartAtEnd ? end : start
-            set(QueuePartition(next: next), for: read.partition)
-            changed.insert(read.partition)
+            guard read.kind == .bounds else { return }
+            begin(read.partition, at: settings.startsAtEnd ?? workersStartAtEnd ? end : start)
         }
     }
 
@@ -100,54 +177,56 @@ package struct Queue: Sendable {
     /// Takes back what is overdue, hands out what can be, and asks for what has to be read.
     ///
     /// - Returns: when it has to be called again, unless something happens before.
-    mutating func settle(at time: Moment, _ output: inout QueueOutput) -> MonotonicTime {
+    mutating func settle(at time: Moment, _ limits: QueueLimits, _ output: inout QueueOutput)
+        -> MonotonicTime
+    {
         if waiting.isEmpty, time.now >= idleAt {
             idleAt = .distantFuture
-            changeAll { $0.dropRecords() }
+            changeAll { $0.backlog.evict(beyond: 0) }
+            readFailures = readFailures.filter { time.now < $1.latest + Self.failureLifetime }
         }
-        for (id, survey) in surveys where survey.validUntil <= time.now { unsurveyed.insert(id) }
-        for id in unsurveyed.sorted() { survey(id, at: time, &output) }
-        if !waiting.isEmpty { serveWorkers(at: time, &output) }
-        return surveys.values.reduce(waiting.reduce(idleAt) { min($0, $1.until) }) {
-            min($0, waiting.isEmpty ? $1.lockEnd : $1.validUntil)
+        for (id, summary) in summaries
+        where summary.lockEnd <= time.now || summary.dueTime <= time.wallClock {
+            unsettled.insert(id)
         }
+        for id in unsettled.sorted() { advance(id, to: time, &output) }
+        if !waiting.isEmpty { serveWorkers(at: time, limits, &output) }
+        // The search for a ready record goes on between the calls of workers that poll without waiting.
+        if idleAt != .distantFuture {
+            for id in justRead.sorted() where partitions[id] != nil { readOn(id, limits, &output) }
+        }
+        (unsettled, justRead) = ([], [])
+        var next = waiting.reduce(idleAt) { min($0, $1.until) }
+        for summary in summaries.values {
+            next = min(next, summary.lockEnd)
+            guard !waiting.isEmpty, summary.dueTime != .max else { continue }
+            // The wall clock may step, so it is looked at again within a second.
+            let wait = min(1_000, max(0, summary.dueTime - max(0, time.wallClock)))
+            next = min(next, time.now + .milliseconds(wait))
+        }
+        return next
     }
 
-    private mutating func survey(_ id: TopicPartition, at time: Moment, _ output: inout QueueOutput)
-    {
+    private mutating func advance(
+        _ id: TopicPartition, to time: Moment, _ output: inout QueueOutput
+    ) {
         let (name, settings) = (name, settings)
-        let hasOverdueLocks = surveys[id]?.lockEnd ?? time.now <= time.now
-        let survey = change(id) { partition in
-            if hasOverdueLocks {
-                partition.release(because: "its lock ran out", settings, at: time) {
-                    $0.lockEnd <= time.now
-                }
-            }
-            let survey = partition.survey(isOrderedByKey: settings.isOrderedByKey, at: time)
-            if settings.deadLetterTopic.isEmpty, !survey.dead.isEmpty || survey.missingDead != nil {
-                partition.entries.removeAll { if case .dead = $0.state { true } else { false } }
-                partition.hasChanged = true
-                return partition.survey(isOrderedByKey: settings.isOrderedByKey, at: time)
-            }
-            for index in survey.dead {
-                let entry = partition.entries[index]
-                guard case .dead(let reason) = entry.state, let record = entry.record else {
-                    continue
-                }
-                partition.entries[index].isBeingBuried = true
+        var missing: Offset?
+        change(id) { partition in
+            partition.advance(to: time, settings)
+            missing = partition.beginDeadLetters(settings) { record, deliveries, reason in
                 output.deadLetters.append(
                     DeadLetter(
-                        group: name, partition: id, record: record, deliveries: entry.deliveries,
+                        group: name, partition: id, record: record, deliveries: deliveries,
                         reason: reason, topic: settings.deadLetterTopic))
             }
-            return survey
         }
-        surveys[id] = survey
-        unsurveyed.remove(id)
-        if let offset = survey?.missingDead { read(id, .again, at: offset, &output) }
+        if let missing { read(id, .again, at: missing, &output) }
     }
 
-    private mutating func serveWorkers(at time: Moment, _ output: inout QueueOutput) {
+    private mutating func serveWorkers(
+        at time: Moment, _ limits: QueueLimits, _ output: inout QueueOutput
+    ) {
         idleAt = time.now + Self.idleTime
         // Most workers want the same partitions, which are then looked into once when they have nothing.
         var wanted: [[TopicPartition]] = []
@@ -171,41 +250,43 @@ package struct Queue: Sendable {
             }
         }
         waiting = still
-        for id in wanted.joined() {
-            guard let partition = partitions[id], let survey = surveys[id] else {
-                read(id, .bounds, at: 0, &output)
-                continue
-            }
-            if let offset = survey.missing { read(id, .again, at: offset, &output) }
-            if partition.wantsMore(survey, below: readBytes) {
-                read(id, .ahead, at: partition.next, &output)
-            }
+        for id in wanted.joined() { readOn(id, limits, &output) }
+        guard time.now >= probeAt else { return }
+        probeAt = time.now + Self.probeInterval
+        for id in wanted.joined() where partitions[id]?.isFull(limits) == true {
+            read(id, .bounds, at: 0, &output)
         }
+    }
+
+    private mutating func readOn(
+        _ id: TopicPartition, _ limits: QueueLimits, _ output: inout QueueOutput
+    ) {
+        guard let (again, ahead) = partitions[id]?.wantedReads(limits, maxBytes: readBytes) else {
+            return read(id, .bounds, at: 0, &output)
+        }
+        if let again { read(id, .again, at: again, &output) }
+        if let ahead { read(id, .ahead, at: ahead, &output) }
     }
 
     private mutating func hand(to request: Acquisition, at time: Moment) -> [Acquired.Delivery] {
         var deliveries: [Acquired.Delivery] = []
         var bytes = 0
         let limit = min(max(1, request.maxRecords), Acquisition.limits.records)
+        let settings = settings
         turn = (turn + 1) % max(1, request.partitions.count)
-        for id in request.partitions.dropFirst(turn) + request.partitions.prefix(turn) {
-            while let index = surveys[id]?.ready.first {
-                bytes += partitions[id]?.entries[index].record?.size ?? 0
-                guard deliveries.count < limit,
-                    deliveries.isEmpty || bytes <= Acquisition.limits.bytes
-                else { return deliveries }
-                surveys[id]?.ready.removeFirst()
-                // The survey stays true without this record, but for the new lock.
-                guard
-                    let (record, count) = partitions[id]?.hand(
-                        index, to: request.worker, settings, at: time)
-                else { continue }
-                let lockEnd = min(
-                    surveys[id]?.lockEnd ?? .distantFuture, time.now + settings.lockDuration)
-                surveys[id]?.lockEnd = lockEnd
-                changed.insert(id)
-                deliveries.append(Acquired.Delivery(partition: id, record: record, count: count))
+        for id in request.partitions.dropFirst(turn) + request.partitions.prefix(turn)
+        where summaries[id]?.hasReady == true {
+            change(id) { partition in
+                while deliveries.count < limit, let record = partition.nextRecord {
+                    bytes += record.size
+                    guard deliveries.isEmpty || bytes <= Acquisition.limits.bytes else { return }
+                    let count = partition.hand(
+                        record.offset, to: request.worker, settings, at: time)
+                    deliveries.append(
+                        Acquired.Delivery(partition: id, record: record, count: count))
+                }
             }
+            guard deliveries.count < limit, bytes <= Acquisition.limits.bytes else { break }
         }
         return deliveries
     }

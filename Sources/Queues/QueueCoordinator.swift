@@ -17,9 +17,23 @@ package struct QueueCoordinator: Sendable {
     private var unsettled: Set<String> = []
     /// The groups of which something has to be written down, and what has to before that.
     private var changed: Set<String> = []
-    private var records: [StoredRecord] = []
+    private var records: [[StoredRecord]] = []
+    private var limits = QueueLimits()
+    /// Empty after `loaded`.
+    private var stored: [QueueRecord.Key: QueuePartition.Stored] = [:]
+    /// In all groups.
+    package private(set) var unfinishedCount = 0
 
     package init() {}
+
+    /// Says what the next steps may do.
+    ///
+    /// - Parameters:
+    ///   - pages: whether every broker can read pages. Once that was so, it stays so.
+    ///   - growth: whether the broker has room for more unfinished records.
+    package mutating func allow(pages: Bool, growth: Bool) {
+        limits = QueueLimits(usesPages: limits.usesPages || pages, hasRoom: growth)
+    }
 
     // MARK: The log
 
@@ -32,22 +46,28 @@ package struct QueueCoordinator: Sendable {
         case .settings(let group, nil): queues[group] = nil
         case .settings(let group, let settings?):
             queues[group, default: Queue(name: group)].settings = settings
-        case .partition(let group, let id, nil): queues[group]?.set(nil, for: id)
-        case .partition(let group, let id, let partition?):
-            queues[group, default: Queue(name: group)].set(partition, for: id)
+        case .header(let key, let header): stored[key, default: .init()].header = header
+        case .page(let key, let slot, let entries):
+            // This broker's metadata may be older than those of the coordinator before it.
+            limits.usesPages = true
+            stored[key, default: .init()].pages[slot] = entries
         }
     }
 
     /// All records are here: workers keep what they hold, for the time of a whole lock.
     package mutating func loaded(at time: Moment) {
-        for group in queues.keys.sorted() {
-            change(group) { queue in
-                let lockEnd = time.now + queue.settings.lockDuration
-                queue.changeAll { partition in
-                    for index in partition.entries.indices {
-                        partition.entries[index].lockEnd = lockEnd
-                    }
-                }
+        for key in stored.keys.sorted(by: { ($0.group, $0.id) < ($1.group, $1.id) }) {
+            guard let state = stored.removeValue(forKey: key) else { continue }
+            guard let header = state.header else {
+                // A coordinator failed while it removed the partition, or before it wrote the first header.
+                records += state.pages.keys.sorted().map { [key.page($0, nil)] }
+                continue
+            }
+            if queues[key.group] == nil { queues[key.group] = Queue(name: key.group) }
+            change(key.group) { queue in
+                let partition = QueuePartition(
+                    restoring: header, pages: state.pages, queue.settings, at: time)
+                queue.add(partition, for: key.id)
             }
         }
     }
@@ -55,34 +75,36 @@ package struct QueueCoordinator: Sendable {
     /// Whether `takeRecords` has any.
     package var hasChanged: Bool { !changed.isEmpty || !records.isEmpty }
 
-    /// What has to be written for all steps so far; a partition once, however often it has changed.
-    package mutating func takeRecords() -> [StoredRecord] {
+    /// What has to be written for all steps so far, in order; a page once, however often it has changed.
+    ///
+    /// - Returns: lists of records, each of which must stay in one batch.
+    package mutating func takeRecords() -> [[StoredRecord]] {
         for group in changed.sorted() {
-            for id in queues[group]?.changed.sorted() ?? [] {
-                records.append(
-                    QueueRecord.partition(group: group, id, queues[group]?.partitions[id]).stored)
-            }
-            queues[group]?.changed = []
+            let new = queues[group]?.takeRecords(usesPages: limits.usesPages) ?? []
+            records += new.map { [$0] }
         }
         changed = []
         defer { records = [] }
         return records
     }
 
-    /// Hands out what can be after all steps so far; once for many of them, since it looks at all unfinished records.
+    /// Hands out what can be after all steps so far.
     package mutating func settle(at time: Moment) -> QueueOutput {
+        let limits = limits
+        var output = output
+        self.output = QueueOutput()
         for group in unsettled.sorted() {
-            guard let next = queues[group]?.settle(at: time, &output) else { continue }
+            guard let next = change(group, { $0.settle(at: time, limits, &output) }) else {
+                continue
+            }
             if next == .distantFuture {
                 deadlines.cancel(group)
             } else {
                 deadlines.set(group, to: next)
             }
-            if queues[group]?.changed.isEmpty == false { changed.insert(group) }
         }
         unsettled = []
         deadlines.settle()
-        defer { output = QueueOutput() }
         return output
     }
 
@@ -134,13 +156,8 @@ package struct QueueCoordinator: Sendable {
                 queue.change(id) { $0.apply(verdict, to: offsets, by: worker, settings, at: time) }
                     == true
             }
-            for id in Set(verdicts.map(\.partition)) { queue.change(id) { $0.removeAccepted() } }
             for id in leaves.map({ queue.partitions.keys.filter($0) }) ?? [] {
-                queue.change(id) { partition in
-                    partition.release(because: "its worker left", settings, at: time) {
-                        $0.worker == worker
-                    }
-                }
+                queue.change(id) { $0.releaseAll(of: worker, settings, at: time) }
             }
             return applied
         }
@@ -172,10 +189,10 @@ package struct QueueCoordinator: Sendable {
         body(&settings)
         try settings.validate()
         try make(group)
-        records.append(QueueRecord.settings(group: group, settings).stored)
+        records.append([QueueRecord.stored(settings, of: group)])
         change(group) { queue in
             queue.settings = settings
-            queue.changeAll { _ in }
+            queue.changeAll { $0.backlog.order(byKey: settings.isOrderedByKey) }
         }
         return settings
     }
@@ -190,8 +207,9 @@ package struct QueueCoordinator: Sendable {
             throw Failure(.invalidRequest, "offsets begin with 0")
         }
         _ = try queue(group)
-        let isDone = change(group) { queue in
-            queue.change(id) { partition in offsets.allSatisfy { partition.redeliver($0) } } ?? true
+        let isDone = change(group) { [limits] queue in
+            queue.change(id) { partition in offsets.allSatisfy { partition.redeliver($0, limits) } }
+                ?? true
         }
         guard isDone == true else {
             throw Failure(
@@ -202,16 +220,16 @@ package struct QueueCoordinator: Sendable {
     }
 
     package mutating func delete(_ group: String) throws(Failure) {
-        let queue = try queue(group)
+        var queue = try queue(group)
         guard queue.workers.isEmpty else {
             throw Failure(
                 .nonEmptyGroup,
                 "group '\(group)' has \(queue.workers.count) workers; stop them first")
         }
-        for id in queue.changed.union(queue.partitions.keys).sorted() {
-            records.append(QueueRecord.partition(group: group, id, nil).stored)
-        }
-        records.append(QueueRecord.settings(group: group, nil).stored)
+        unfinishedCount -= queue.unfinishedCount
+        let removed = queue.partitions.keys.sorted().map { queue.remove($0) }
+        records.append(removed.map(\.header) + [QueueRecord.stored(nil, of: group)])
+        records += removed.flatMap(\.pages).map { [$0] }
         queues[group] = nil
         deadlines.cancel(group)
     }
@@ -224,32 +242,39 @@ package struct QueueCoordinator: Sendable {
         return queue
     }
 
+    /// Why a group does not make progress, in the order of its partitions.
+    package func blockages(of group: String, at time: Moment) -> [(TopicPartition, QueueBlockage)] {
+        queues[group]?.blockages(limits, at: time) ?? []
+    }
+
     private mutating func make(_ group: String) throws(Failure) {
         try checkGroupName(group)
         guard queues[group] == nil else { return }
         queues[group] = Queue(name: group)
-        records.append(QueueRecord.settings(group: group, QueueSettings()).stored)
+        records.append([QueueRecord.stored(QueueSettings(), of: group)])
     }
 
     // MARK: What the shell tells
 
-    package mutating func take(_ outcome: QueueRead.Outcome, of read: QueueRead) {
-        change(read.group) { $0.take(outcome, of: read) }
+    package mutating func take(_ outcome: QueueRead.Outcome, of read: QueueRead, at time: Moment) {
+        change(read.group) { [limits] in $0.take(outcome, of: read, limits, at: time) }
+    }
+
+    /// Records why a dead letter was not written; `buried` follows when it is to be tried again.
+    package mutating func failedToWrite(_ letter: DeadLetter, reason: String, at time: Moment) {
+        change(letter.group) { queue in
+            queue.change(letter.partition) {
+                $0.deadLetterFailure = RepeatedFailure(
+                    reason, at: time.now, after: $0.deadLetterFailure)
+            }
+        }
     }
 
     /// - Parameter isWritten: if not, the letter is among the output again, for the topic that the settings name by then.
     package mutating func buried(_ letter: DeadLetter, isWritten: Bool) {
         change(letter.group) { queue in
-            queue.change(letter.partition) { partition in
-                let index = partition.place(of: letter.record.offset)
-                // The group may have been deleted, and made again.
-                guard index < partition.entries.count, partition.entries[index].isBeingBuried,
-                    partition.entries[index].offset == letter.record.offset
-                else { return }
-                partition.entries[index].isBeingBuried = false
-                guard isWritten else { return }
-                partition.entries.remove(at: index)
-                partition.hasChanged = true
+            queue.change(letter.partition) {
+                $0.endDeadLetter(at: letter.record.offset, isWritten: isWritten)
             }
         }
     }
@@ -261,10 +286,7 @@ package struct QueueCoordinator: Sendable {
             == true
         {
             change(group) { queue in
-                for id in new where queue.partitions[id] == nil {
-                    queue.set(QueuePartition(next: 0), for: id)
-                    queue.changed.insert(id)
-                }
+                for id in new { queue.begin(id, at: 0) }
             }
         }
     }
@@ -274,9 +296,10 @@ package struct QueueCoordinator: Sendable {
         for group in queues.keys.sorted() {
             let gone = queues[group]?.partitions.keys.filter { isDeleted($0.topic) } ?? []
             guard !gone.isEmpty else { continue }
-            change(group) { queue in
-                for id in gone { queue.set(nil, for: id) }
-                queue.changed.formUnion(gone)
+            for (header, pages) in change(
+                group, { queue in gone.sorted().map { queue.remove($0) } }) ?? []
+            {
+                records += ([header] + pages).map { [$0] }
             }
         }
     }
@@ -296,7 +319,9 @@ package struct QueueCoordinator: Sendable {
         _ group: String, _ body: (inout Queue) -> Result
     ) -> Result? {
         guard var queue = queues.removeValue(forKey: group) else { return nil }
+        let before = queue.unfinishedCount
         let result = body(&queue)
+        unfinishedCount += queue.unfinishedCount - before
         unsettled.insert(group)
         if !queue.changed.isEmpty { changed.insert(group) }
         queues[group] = queue

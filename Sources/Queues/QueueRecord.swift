@@ -5,25 +5,47 @@ internal import SwiftProtobuf
 
 /// One record of `__share_group_state`; `nil` removes what its key names.
 enum QueueRecord {
-    case settings(group: String, QueueSettings?)
-    case partition(group: String, TopicPartition, QueuePartition?)
+    /// A partition of a share group.
+    struct Key: Hashable, Sendable {
+        var group: String
+        var id: TopicPartition
 
-    private static let settingsKind: UInt8 = 201
-    private static let partitionKind: UInt8 = 202
+        func header(_ value: WireQueuePartitionValue?) -> StoredRecord {
+            StoredRecord(kind: headerKind, name: name([id.partition]), value: value)
+        }
 
-    var stored: StoredRecord {
-        switch self {
-        case .settings(let group, let settings):
-            return StoredRecord(kind: Self.settingsKind, name: group.utf8, value: settings?.wire)
-        case .partition(let group, let id, let partition):
-            let number = withUnsafeBytes(of: id.partition.bigEndian) { Array($0) }
-            return StoredRecord(
-                kind: Self.partitionKind, name: id.topic.bytes + number + Array(group.utf8),
-                value: partition?.wire)
+        func page(_ slot: UInt32, _ value: WireQueuePageValue?) -> StoredRecord {
+            StoredRecord(
+                kind: pageKind, name: name([id.partition, Int32(bitPattern: slot)]), value: value)
+        }
+
+        private func name(_ numbers: [Int32]) -> [UInt8] {
+            let bytes = numbers.flatMap { withUnsafeBytes(of: $0.bigEndian) { Array($0) } }
+            return id.topic.bytes + bytes + Array(group.utf8)
         }
     }
 
-    /// Reads what `stored` gave; `nil` for another kind of record.
+    struct Header: Sendable {
+        var next: Offset
+        var givenUp: Int64
+        var missed: Int64
+        var inline: [QueueEntry]
+    }
+
+    case settings(group: String, QueueSettings?)
+    case header(Key, Header?)
+    /// A page has at least one entry.
+    case page(Key, slot: UInt32, [QueueEntry]?)
+
+    private static let settingsKind: UInt8 = 201
+    private static let headerKind: UInt8 = 202
+    private static let pageKind: UInt8 = 203
+
+    static func stored(_ settings: QueueSettings?, of group: String) -> StoredRecord {
+        StoredRecord(kind: settingsKind, name: group.utf8, value: settings?.wire)
+    }
+
+    /// Decodes a record; `nil` for another kind of record.
     init?(_ record: StoredRecord) throws(Failure) {
         if let name = record.name(ifKind: Self.settingsKind) {
             self = .settings(
@@ -31,20 +53,77 @@ enum QueueRecord {
                 try record.value.map { value throws(Failure) in
                     try QueueSettings(try WireQueueSettingsValue(storedBytes: value))
                 })
-        } else if let name = record.name(ifKind: Self.partitionKind) {
-            guard name.count > 20, let topic = TopicID(bytes: name.prefix(16)) else {
-                throw .senseless
-            }
-            let number = name.dropFirst(16).prefix(4).reduce(Int32(0)) { $0 << 8 | Int32($1) }
-            self = .partition(
-                group: String(decoding: name.dropFirst(20), as: UTF8.self),
-                TopicPartition(topic: topic, partition: number),
+        } else if let name = record.name(ifKind: Self.headerKind) {
+            self = .header(
+                try Self.key(name, groupAt: 20),
                 try record.value.map { value throws(Failure) in
-                    try QueuePartition(try WireQueuePartitionValue(storedBytes: value))
+                    try Self.header(try WireQueuePartitionValue(storedBytes: value))
+                })
+        } else if let name = record.name(ifKind: Self.pageKind) {
+            self = .page(
+                try Self.key(name, groupAt: 24), slot: Self.number(in: name, at: 20),
+                try record.value.map { value throws(Failure) in
+                    try Self.page(try WireQueuePageValue(storedBytes: value))
                 })
         } else {
             return nil
         }
+    }
+
+    private static func number(in name: ArraySlice<UInt8>, at position: Int) -> UInt32 {
+        name.dropFirst(position).prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+    }
+
+    private static func key(_ name: ArraySlice<UInt8>, groupAt start: Int) throws(Failure) -> Key {
+        guard name.count > start, let topic = TopicID(bytes: name.prefix(16)) else {
+            throw .senseless
+        }
+        return Key(
+            group: String(decoding: name.dropFirst(start), as: UTF8.self),
+            id: TopicPartition(topic: topic, partition: Int32(bitPattern: number(in: name, at: 16)))
+        )
+    }
+
+    private static func header(_ wire: WireQueuePartitionValue) throws(Failure) -> Header {
+        guard wire.nextOffset >= 0 else { throw .senseless }
+        return Header(
+            next: Offset(wire.nextOffset), givenUp: wire.givenUp, missed: wire.missed,
+            inline: try entries(
+                wire.unfinished, below: wire.nextOffset,
+                maxCount: 2 * QueuePartition.maxInlineEntries))
+    }
+
+    private static func page(_ wire: WireQueuePageValue) throws(Failure) -> [QueueEntry] {
+        let entries = try entries(wire.unfinished, below: .max, maxCount: Int(Backlog.pageSize))
+        guard let first = entries.first, let last = entries.last,
+            Backlog.page(of: first.offset) == Backlog.page(of: last.offset)
+        else { throw .senseless }
+        return entries
+    }
+
+    private static func entries(_ runs: [WireUnfinishedRun], below end: Int64, maxCount: Int)
+        throws(Failure) -> [QueueEntry]
+    {
+        var entries: [QueueEntry] = []
+        for run in runs {
+            guard run.offset > entries.last?.offset.rawValue ?? -1, run.count > 0,
+                run.offset <= end - Int64(run.count), entries.count + Int(run.count) <= maxCount
+            else { throw .senseless }
+            var entry = QueueEntry(
+                offset: Offset(run.offset), dueAt: max(0, run.dueAt), keyHash: run.keyHash,
+                deliveries: run.deliveries)
+            if !run.worker.isEmpty {
+                entry.state = .held(by: run.worker, since: run.heldSince, until: .distantFuture)
+            }
+            if run.hasDeadBecause {
+                entry.state = .dead(reason: run.deadBecause, isBeingWritten: false)
+            }
+            for _ in 0..<run.count {
+                entries.append(entry)
+                entry.offset += 1
+            }
+        }
+        return entries
     }
 }
 
@@ -72,44 +151,16 @@ extension QueueSettings {
     }
 }
 
-extension QueuePartition {
-    fileprivate var wire: WireQueuePartitionValue {
-        var wire = WireQueuePartitionValue()
-        wire.nextOffset = next.rawValue
-        wire.givenUp = givenUp
-        wire.missed = missed
-        wire.unfinished = runs.map { first, count in
-            var run = WireUnfinishedRun()
-            run.offset = first.offset.rawValue
-            run.count = Int32(clamping: count)
-            run.deliveries = first.deliveries
-            run.dueAt = first.dueAt
-            switch first.state {
-            case .available, .accepted: break
-            case .held(let worker, let since): (run.worker, run.heldSince) = (worker, since)
-            case .dead(let reason): run.deadBecause = reason
-            }
-            return run
-        }
-        return wire
-    }
-
-    fileprivate init(_ wire: WireQueuePartitionValue) throws(Failure) {
-        guard wire.nextOffset >= 0 else { throw .senseless }
-        self.init(next: Offset(wire.nextOffset), givenUp: wire.givenUp, missed: wire.missed)
-        for run in wire.unfinished {
-            guard run.offset > entries.last?.offset.rawValue ?? -1, run.count > 0,
-                run.offset <= wire.nextOffset - Int64(run.count),
-                entries.count + Int(run.count) <= 2 * Self.maxEntries
-            else { throw .senseless }
-            var entry = Entry(
-                offset: Offset(run.offset), deliveries: run.deliveries, dueAt: run.dueAt)
-            if !run.worker.isEmpty { entry.state = .held(by: run.worker, since: run.heldSince) }
-            if run.hasDeadBecause { entry.state = .dead(reason: run.deadBecause) }
-            for _ in 0..<run.count {
-                entries.append(entry)
-                entry.offset += 1
-            }
+extension WireUnfinishedRun {
+    /// A run of one record.
+    init(_ entry: QueueEntry) {
+        self.init()
+        (offset, count, deliveries) = (entry.offset.rawValue, 1, entry.deliveries)
+        (dueAt, keyHash) = (entry.dueAt, entry.keyHash)
+        switch entry.state {
+        case .available: break
+        case .held(let holder, let since, _): (worker, heldSince) = (holder, since)
+        case .dead(let reason, _): deadBecause = reason
         }
     }
 }

@@ -39,6 +39,17 @@ package struct QueueSettings: Equatable, Sendable {
     }
 }
 
+/// What the cluster and the broker allow the backlogs of share groups.
+struct QueueLimits: Sendable {
+    /// Every broker can read pages.
+    var usesPages = false
+    /// The broker tracks fewer unfinished records than its limit.
+    var hasRoom = true
+
+    /// Whether a backlog may grow beyond `QueuePartition.guaranteedBacklog`.
+    var mayGrow: Bool { usesPages && hasRoom }
+}
+
 /// A worker asks for records.
 package struct Acquisition: Sendable {
     package var worker: String
@@ -95,8 +106,9 @@ package struct QueueRead: Hashable, Sendable {
         case records([Record], end: Offset)
         /// Also where the offset that was asked for lies outside of them.
         case bounds(start: Offset, end: Offset)
-        /// It has failed, or its time is up.
+        /// Its time is up.
         case nothing
+        case failed(reason: String)
     }
 
     package var group: String

@@ -64,6 +64,60 @@ extension ClusterTests {
             }
         }
 
+        @Test func aBlockedGroupIsReportedUntilTheLimitIsRaised() async throws {
+            let limit = "share.coordinator.max.unfinished.records"
+            try await Cluster.with(settings: Cluster.smallInternalTopics + ["\(limit)=0"]) {
+                cluster in
+                try await cluster.millrace("topic", "create", "jobs", "--partitions", "1")
+                try await cluster.withClient { client in
+                    let producer = try Producer(client: client)
+                    _ = try await producer.send(
+                        ProducerRecord(topic: "jobs", key: "hot", value: "held"))
+                    for _ in 0..<12_000 {
+                        try #require(
+                            try producer.enqueue(
+                                ProducerRecord(topic: "jobs", key: "hot", value: "x")))
+                    }
+                    _ = try await producer.send(
+                        ProducerRecord(topic: "jobs", key: "other", value: "ready"))
+                    await producer.close()
+                    try await cluster.millrace(
+                        "group", "configure", "q", "--order-by-key", "--lock-ms", "600000")
+                    let worker = Worker(client: client, group: "q", topics: ["jobs"])
+                    #expect(try await next(worker).record.text == "held")
+                    try await eventually("the broker reports the group") {
+                        try await cluster.millrace("cluster").contains(
+                            "share group 'q' is blocked in jobs-0")
+                    }
+                    #expect(
+                        try await cluster.millrace("group", "describe", "q").contains(
+                            "jobs-0 is blocked (backlog_limit)"))
+                    let metrics = try await RunningProcess.run(
+                        "/usr/bin/env",
+                        [
+                            "curl", "--silent", "--max-time", "30",
+                            "http://127.0.0.1:\(cluster.port)/metrics",
+                        ],
+                        in: cluster.directory)
+                    #expect(
+                        metrics.output.contains(
+                            #"millrace_share_groups_blocked{reason="backlog_limit"} 1"#))
+
+                    try await cluster.millrace(
+                        "config", "alter", "--cluster", "--set", "\(limit)=100000")
+                    #expect(try await next(worker).record.text == "ready")
+                    try await eventually("the finding ends") {
+                        try await !cluster.millrace("cluster").contains("blocked")
+                    }
+                    try await cluster.crash(broker: 1)
+                    let description = try await Admin(client: client).describeQueue("q")
+                    #expect(
+                        description.partitions.map(\.behindKey) == [12_000]
+                            && description.blocked.isEmpty)
+                }
+            }
+        }
+
         @Test func aHandlerGetsDelayedRecordsInTheirTimeAndFailedOnesAgain() async throws {
             struct Busy: Error {}
             try await Cluster.with(settings: Cluster.smallInternalTopics) { cluster in

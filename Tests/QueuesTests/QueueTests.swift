@@ -102,13 +102,6 @@ import Testing
         #expect(rest == [3, 5] && queue.state?.missed == 2)
     }
 
-    @Test func unfinishedRecordsAreBounded() throws {
-        var queue = try TestQueue()
-        for _ in 0..<12_000 { queue.append(after: .seconds(60)) }
-        let none = queue.acquire("a")
-        #expect(none.isEmpty && queue.state?.unfinishedCount == 10_000)
-    }
-
     @Test func aGroupIsDeletedOnlyWithoutWorkers() throws {
         var queue = try TestQueue()
         queue.append(1)
@@ -124,32 +117,36 @@ import Testing
         #expect(queue.coordinator.queues.isEmpty)
     }
 
-    @Test func damagedRecordsAreRefusedOrReadButNeverTrap() throws {
-        var queue = try TestQueue()
+    @Test(arguments: [false, true])
+    func damagedRecordsAreRefusedOrReadButNeverTrap(usesPages: Bool) throws {
+        var queue = try TestQueue(usesPages: usesPages)
         queue.append(5)
         _ = queue.acquire("a", upTo: 2)
         var generator = SeededGenerator(seed: 1)
         var refused = 0
         let stored = queue.log.filter { $0.value?.isEmpty == false }
-        for _ in 0..<3_000 {
+        for _ in 0..<1_500 {
             var record = stored[Int.random(in: stored.indices, using: &generator)]
             let index = Int.random(in: 0..<(record.value?.count ?? 1), using: &generator)
             record.value?[index] = .random(in: 0...255, using: &generator)
             var coordinator = QueueCoordinator()
+            for intact in stored { try coordinator.replay(intact) }
             do { try coordinator.replay(record) } catch { refused += 1 }
             coordinator.loaded(at: queue.time)
             _ = coordinator.settle(at: queue.time)
+            _ = coordinator.takeRecords()
         }
         #expect(refused > 0)
     }
 
-    /// Workers do anything, or vanish, while coordinators change.
+    /// Workers do anything, or vanish, while coordinators change and the metadata level is raised.
     @Test(arguments: Seeds.chosen(usually: 40))
     func everyRecordIsDoneOnceAndKeysKeepTheirOrder(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         func number(_ range: Range<Int>) -> Int { Int.random(in: range, using: &random) }
         let isOrdered = seed.isMultiple(of: 2)
-        var queue = try TestQueue {
+        let upgrade = number(0..<300)
+        var queue = try TestQueue(usesPages: false) {
             ($0.isOrderedByKey, $0.deadLetterTopic, $0.maxDeliveries) = (isOrdered, "dead", 3)
             ($0.lockDuration, $0.backoff) = (.seconds(5), .milliseconds(300))
         }
@@ -177,6 +174,7 @@ import Testing
             return offsets
         }
         for turn in 0..<300 {
+            queue.usesPages = turn >= upgrade
             switch number(0..<20) {
             case 0..<4:
                 let delay = number(0..<4) == 0 ? number(0..<3_000) : 0
@@ -192,7 +190,7 @@ import Testing
                 if try queue.say(verdict, of: offset, by: worker), verdict == .accept {
                     accepted.append(offset)
                 }
-            case 17: try queue.takeOver()
+            case 17: try queue.takeOver(compacts: number(0..<2) == 0)
             default: queue.wait(.milliseconds(number(0..<1_500)))
             }
         }

@@ -18,16 +18,31 @@ struct TestQueue {
     var takesDeadLetters = true
     /// The most records of one read.
     var readSize = 1_000
+    var servesReads = true
+    /// The metadata level allows pages.
+    var usesPages: Bool
+    var maxUnfinished = Int.max
+    private(set) var readCount = 0
     private var reads: [QueueRead] = []
     private var unburied: [DeadLetter] = []
     private var answers: [UInt64: Acquired] = [:]
     private var calls: UInt64 = 0
 
-    init(_ configure: (inout QueueSettings) -> Void = { _ in }) throws {
+    init(usesPages: Bool = true, _ configure: (inout QueueSettings) -> Void = { _ in }) throws {
+        self.usesPages = usesPages
         _ = try step { coordinator, _ in try coordinator.configure("q", configure) }
     }
 
     var state: QueuePartition? { coordinator.queues["q"]?.partitions[Self.partition] }
+
+    var blockages: [QueueBlockage] { coordinator.blockages(of: "q", at: time).map(\.1) }
+
+    /// The bytes of keys and values that `body` writes.
+    mutating func bytesWritten(_ body: (inout TestQueue) throws -> Void) rethrows -> Int {
+        let start = log.count
+        try body(&self)
+        return log[start...].reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) }
+    }
 
     mutating func append(key: String? = nil, after delay: Duration? = nil) {
         let header = delay.map {
@@ -52,18 +67,21 @@ struct TestQueue {
     {
         let result = try body(&coordinator, time)
         while true {
+            coordinator.allow(pages: usesPages, growth: coordinator.unfinishedCount < maxUnfinished)
             let output = coordinator.settle(at: time)
-            log += coordinator.takeRecords()
+            log += coordinator.takeRecords().joined()
             for (call, answer) in output.answers { answers[call.number] = try? answer.get() }
             reads += output.reads
             unburied += output.deadLetters
             if takesDeadLetters, let letter = unburied.popLast() {
                 deadLetters.append(letter)
                 coordinator.buried(letter, isWritten: true)
-            } else if let index = reads.firstIndex(where: { $0.kind != .ahead || $0.offset != end })
+            } else if servesReads,
+                let index = reads.firstIndex(where: { $0.kind != .ahead || $0.offset != end })
             {
                 let read = reads.remove(at: index)
-                coordinator.take(outcome(of: read), of: read)
+                readCount += 1
+                coordinator.take(outcome(of: read), of: read, at: time)
             } else {
                 return result
             }
@@ -75,9 +93,25 @@ struct TestQueue {
         guard read.kind != .bounds, read.offset >= start else {
             return .bounds(start: start, end: end)
         }
-        let rest = records.drop { $0.offset < read.offset }
+        // Without gaps in the offsets, the position needs no search.
+        let guess = Int(read.offset - start)
+        let isDense = guess < records.count && records[guess].offset == read.offset
+        let rest = records[(isDense ? guess : 0)...].drop { $0.offset < read.offset }
         return .records(
             Array(rest.prefix(readSize)), end: rest.dropFirst(readSize).first?.offset ?? end)
+    }
+
+    /// Fails the pending reads and dead letters.
+    mutating func fail(_ reason: String) {
+        let (failed, letters) = (reads, unburied)
+        (reads, unburied) = ([], [])
+        step { coordinator, time in
+            for read in failed { coordinator.take(.failed(reason: reason), of: read, at: time) }
+            for letter in letters {
+                coordinator.failedToWrite(letter, reason: reason, at: time)
+                coordinator.buried(letter, isWritten: false)
+            }
+        }
     }
 
     /// Begins to wait for records; `answer` tells what has come of it.
@@ -118,12 +152,20 @@ struct TestQueue {
         }
     }
 
-    mutating func takeOver() throws {
+    /// - Parameter prefix: how many records of the log the old coordinator has committed, if not all.
+    mutating func takeOver(prefix: Int = .max, compacts: Bool = true) throws {
         (coordinator, reads, unburied) = (QueueCoordinator(), [], [])
-        // Only the newest of each key, as after compaction.
-        var seen: Set<[UInt8]> = []
-        log = log.reversed().filter { seen.insert($0.key).inserted }.reversed()
+        log = Array(log.prefix(prefix))
+        if compacts {
+            // Only the newest of each key, and no tombstones.
+            var seen: Set<[UInt8]> = []
+            log = log.reversed().filter { seen.insert($0.key).inserted && $0.value != nil }
+                .reversed()
+        }
         for record in log { try coordinator.replay(record) }
         step { $0.loaded(at: $1) }
     }
+
+    /// Replaces the log, for the next `takeOver`.
+    mutating func store(_ records: [StoredRecord]) { log = records }
 }

@@ -144,14 +144,15 @@ extension QueueSettings {
 extension QueueDescription {
     var lines: [String] {
         var progress = Table(
-            "TOPIC", "PARTITION", "DONE BELOW", "READ TO", "UNFINISHED", "DELAYED", "GIVEN UP",
+            "TOPIC", "PARTITION", "DONE BELOW", "READ TO", "UNFINISHED", "DELAYED", "BEHIND KEY",
+            "GIVEN UP",
             "MISSED")
         var held = Table("TOPIC", "PARTITION", "OFFSETS", "WORKER", "HELD FOR", "DELIVERY")
         for state in partitions {
             let name = [state.name.topic, "\(state.name.partition)"]
             let counts = [
                 state.startOffset, state.nextOffset, Int64(state.unfinished), Int64(state.delayed),
-                state.givenUp, state.missed,
+                Int64(state.behindKey), state.givenUp, state.missed,
             ]
             progress.add(row: name + counts.map { "\($0)" })
             for run in state.held {
@@ -167,6 +168,9 @@ extension QueueDescription {
         var lines = [
             "Share group \(name): \(counted(workers.count, "worker")); \(settings.summary)"
         ]
+        lines += blocked.map {
+            "\($0.partition.topic)-\($0.partition.partition) is blocked (\($0.reason)): \($0.message)"
+        }
         if !partitions.isEmpty { lines += [""] + progress.lines }
         if partitions.contains(where: { !$0.held.isEmpty }) { lines += [""] + held.lines }
         return lines
@@ -188,13 +192,22 @@ extension QueueDescription {
                 ("startOffset", JSONValue(state.startOffset)),
                 ("nextOffset", JSONValue(state.nextOffset)),
                 ("unfinished", JSONValue(state.unfinished)), ("delayed", JSONValue(state.delayed)),
+                ("behindKey", JSONValue(state.behindKey)),
                 ("givenUp", JSONValue(state.givenUp)), ("missed", JSONValue(state.missed)),
                 ("held", .array(held)),
+            ])
+        }
+        let blocked = blocked.map {
+            JSONValue.object([
+                ("topic", .string($0.partition.topic)),
+                ("partition", JSONValue($0.partition.partition)),
+                ("reason", .string($0.reason)), ("message", .string($0.message)),
             ])
         }
         return .object([
             ("group", .string(name)), ("protocol", .string("share")), ("settings", settings.json),
             ("workers", .array(workers.map(JSONValue.string))), ("partitions", .array(partitions)),
+            ("blocked", .array(blocked)),
         ])
     }
 }

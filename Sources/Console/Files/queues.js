@@ -5,6 +5,7 @@ import { askForChange } from "./dialogs.js";
 import { address, ago, byName, clock, count, duration, number, plural, sum } from "./format.js";
 import { snippet } from "./record.js";
 import {
+  badge,
   button,
   card,
   commands,
@@ -47,7 +48,7 @@ const deadLetterLink = ({ deadLetterTopic: topic } = {}) =>
 
 /** The queue, and for each partition how many of its records nobody has looked at yet. */
 async function describeQueue(page, group) {
-  const { partitions = [], workers = [], settings = {} } = await page.call("Queues/Describe", { group });
+  const { partitions = [], workers = [], settings = {}, blocked = [] } = await page.call("Queues/Describe", { group });
   await inParallel(partitions, async (state) => {
     const request = {
       topic: state.topic,
@@ -60,7 +61,7 @@ async function describeQueue(page, group) {
     if (end)
       state.waiting = Math.max(0, end.offset - number(state.nextOffset)) + number(state.unfinished) - state.heldCount;
   });
-  return { group, partitions, workers, settings };
+  return { group, partitions, workers, settings, blocked };
 }
 
 // The command `millrace group redeliver` remembers in this consumer group which dead letters it has dealt with.
@@ -128,7 +129,7 @@ export function queuePage(page, group) {
     return topic ? { topic, ...(await readDeadLetters(page, group, topic, 25, known)) } : {};
   }, 5000);
 
-  function draw({ partitions, workers, settings }) {
+  function draw({ partitions, workers, settings, blocked }) {
     const total = (name) => count(sum(partitions, (partition) => partition[name]));
     const isKnown = partitions.every((partition) => partition.waiting !== undefined);
     return [
@@ -137,6 +138,9 @@ export function queuePage(page, group) {
         ["Held", total("heldCount"), `by ${plural(workers.length, "worker")}`],
         ["Given up", total("givenUp"), "rejected, or tried too often"],
         ["Missed", total("missed"), "deleted before they were done"],
+      ),
+      ...blocked.map(({ topic, partition, message }) =>
+        h("p", badge("bad", "Blocked"), ` ${topic}-${partition}: ${message}`),
       ),
       card("Held by workers", null, heldTable(page, partitions)),
       card(

@@ -165,6 +165,7 @@ final class BrokerParts: @unchecked Sendable {
             node: NodeService(
                 clusterID: clusterID, local: local, metadata: metadata, replicas: replicas,
                 load: load, measures: measures, checks: checks, lifecycle: lifecycle,
+                queues: coordinators.queueRegistry,
                 quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() }),
             partitions: markers.partitions, producerIDs: producerIDs,
             logDirs: LogDirsService(local: local, metadata: metadata, replicas: replicas),
@@ -225,6 +226,7 @@ final class BrokerParts: @unchecked Sendable {
             groups: GroupLags(
                 groups, partitions: services.partitions, on: replicas.shards[0].eventLoop,
                 maxGroups: configuration.maxMeasuredTopics),
+            queues: coordinators.queueRegistry,
             controller: services.metadata.controller)
     }
 

@@ -10,6 +10,7 @@ struct BrokerCoordinators: Sendable {
     let groups: Coordinators<CoordinatedGroups>
     let transactions: Coordinators<CoordinatedTransactions>
     let queues: Coordinators<CoordinatedQueues>
+    let queueRegistry: QueueRegistry
 
     /// - Parameter create: has the active controller make the internal topic with this name.
     init(
@@ -26,6 +27,7 @@ struct BrokerCoordinators: Sendable {
         groups = make()
         transactions = make(from: MetadataFeatures.transactions)
         queues = make(from: MetadataFeatures.shareGroups)
+        queueRegistry = QueueRegistry(environment)
     }
 
     /// Coordinates for whatever `replicas` lead from now on; on the control loop.
@@ -34,7 +36,9 @@ struct BrokerCoordinators: Sendable {
         transactions.follow(replicas) {
             CoordinatedTransactions($0, node: environment.node, route: markers)
         }
-        queues.follow(replicas) { CoordinatedQueues($0, partitions: markers.partitions) }
+        queues.follow(replicas) {
+            CoordinatedQueues($0, partitions: markers.partitions, registry: queueRegistry)
+        }
     }
 
     /// Takes the newest metadata; on the control loop.

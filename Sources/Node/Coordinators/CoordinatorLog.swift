@@ -25,8 +25,8 @@ final class CoordinatorLog: @unchecked Sendable {
 
     let replica: Replica
     let epoch: LeaderEpoch
-    /// Gives the records that are made only when a batch is written.
-    var collect: (() -> [StoredRecord])?
+    /// Gives the records that are made only when a batch is written, as decisions.
+    var collect: (() -> [[StoredRecord]])?
     /// Called when the coordinator has been stepped by something that it had begun itself.
     var afterStep: (() -> Void)?
 
@@ -125,7 +125,7 @@ final class CoordinatorLog: @unchecked Sendable {
 
     private func write() {
         guard needsWrite, !hasEnded else { return }
-        if let records = collect?(), !records.isEmpty { unwritten.append(records) }
+        unwritten += collect?() ?? []
         repeat {
             var rest = unwritten
             do throws(Failure) {

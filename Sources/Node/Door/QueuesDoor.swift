@@ -219,6 +219,14 @@ struct QueuesDoor: Sendable {
                             at: queues.log.time)
                     }
                 }.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
+                description.blocked = queues.status(of: request.group).blocked.map { blocked in
+                    WireBlockedQueuePartition.with {
+                        ($0.topic, $0.partition) = (
+                            blocked.partition.topic, blocked.partition.partition
+                        )
+                        ($0.reason, $0.message) = (blocked.reason.rawValue, blocked.message)
+                    }
+                }
                 return description
             }
         }
@@ -307,6 +315,7 @@ extension WireQueuePartitionDescription {
         (startOffset, nextOffset) = (state.start.rawValue, state.next.rawValue)
         unfinished = Int32(clamping: state.unfinishedCount)
         delayed = Int32(clamping: state.delayedCount(wallClock: time.wallClock))
+        behindKey = Int32(clamping: state.behindKeyCount)
         (givenUp, missed) = (state.givenUp, state.missed)
         held = state.held.map { run in
             .with {

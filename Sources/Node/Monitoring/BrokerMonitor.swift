@@ -18,13 +18,14 @@ final class BrokerMonitor: Monitor {
     private let load: LoadReporter
     private let requests: RequestMemory
     private let groups: GroupLags
+    private let queues: QueueRegistry
     /// The leader of the metadata quorum as last heard of.
     private let controller: @Sendable () async -> NodeID?
 
     init(
         _ configuration: NodeConfiguration, node: NodeMeasures, lifecycle: BrokerLifecycle,
         metadata: BrokerMetadata, replicas: ReplicaManager, load: LoadReporter,
-        requests: RequestMemory, groups: GroupLags,
+        requests: RequestMemory, groups: GroupLags, queues: QueueRegistry,
         controller: @escaping @Sendable () async -> NodeID?
     ) {
         self.configuration = configuration
@@ -35,6 +36,7 @@ final class BrokerMonitor: Monitor {
         self.load = load
         self.requests = requests
         self.groups = groups
+        self.queues = queues
         self.controller = controller
     }
 
@@ -84,6 +86,7 @@ final class BrokerMonitor: Monitor {
         samples.add(NodeMetrics.answerMemory, replicas.environment.fetchMemory.usedBytes)
         add(await measureReplicas(), to: &samples)
         addTraffic(to: &samples)
+        queues.measure(into: &samples)
         await addDirectories(to: &samples)
         let lags = await groups.current()
             .sorted { ($0.key.group, $0.key.topic) < ($1.key.group, $1.key.topic) }

@@ -68,6 +68,11 @@ package struct HealthSummary: Sendable, Equatable {
                     + (start
                         ?? "wait until they have caught up; if that doesn't happen, see the brokers' logs"),
                 isGood: false)
+        } else if let cause = problems.first(where: { problem in
+            silentVoters.contains { problem.contains("controller \($0) ") }
+        }) {
+            // The voter may run, as with a new disk; then starting it is the wrong advice.
+            self.init(sentence: cause, isGood: false)
         } else if !silentVoters.isEmpty {
             self.init(
                 sentence:

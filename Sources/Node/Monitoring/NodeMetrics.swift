@@ -102,6 +102,22 @@ enum NodeMetrics {
         "millrace_group_lag_seconds",
         "How long the oldest of these records has been there.")
 
+    // MARK: Share groups that a broker coordinates
+
+    static let shareGroupUnfinished = Metric.gauge(
+        "millrace_share_group_unfinished_records",
+        "Records of a topic that a share group has read and not finished; "
+            + "share.coordinator.max.unfinished.records limits their sum.")
+    static let shareGroupDelayed = Metric.gauge(
+        "millrace_share_group_delayed_records", "Unfinished records that are not due yet.")
+    static let shareGroupBlocked = Metric.gauge(
+        "millrace_share_group_blocked_partitions",
+        "Partitions of a topic in which a share group is blocked, by reason; absent if there are none."
+    )
+    static let blockedShareGroups = Metric.gauge(
+        "millrace_share_groups_blocked",
+        "Share groups that are blocked in some partition, by reason.")
+
     // MARK: What a broker has little of
 
     static let requestMemory = Metric.gauge(

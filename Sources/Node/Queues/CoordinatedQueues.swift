@@ -16,15 +16,19 @@ final class CoordinatedQueues: CoordinatedState {
     let log: CoordinatorLog
     private(set) var coordinator = QueueCoordinator()
     private let partitions: PartitionService
+    private let registry: QueueRegistry
     private let calls = CoordinatorCalls<Acquired>()
     private var isSettleScheduled = false
+    private var isPublishScheduled = false
     /// The metadata by which it is seen which topics have grown.
     private var known: MetadataImage
 
     /// After a read or a write has failed.
     private static let pause = Duration.milliseconds(100)
+    private static let publishInterval = Duration.seconds(2)
 
-    init(_ log: CoordinatorLog, partitions: PartitionService) {
+    init(_ log: CoordinatorLog, partitions: PartitionService, registry: QueueRegistry) {
+        self.registry = registry
         self.log = log
         self.partitions = partitions
         known = partitions.metadata.current
@@ -37,13 +41,17 @@ final class CoordinatedQueues: CoordinatedState {
 
     func loaded() {
         step { $0.loaded(at: log.time) }
-
+        updateLimits()
         step { [deleted = image.deletedTopics] in $0.forgetTopics(where: deleted.contains) }
     }
 
     var nextDeadline: MonotonicTime? { coordinator.nextDeadline }
     func tick() { step { $0.tick(at: log.time) } }
-    func end(_ error: Failure) { calls.end(error) }
+
+    func end(_ error: Failure) {
+        registry.remove(ObjectIdentifier(self))
+        calls.end(error)
+    }
 
     func topicsChanged(_ changed: Set<TopicID>) {
         let (old, deleted) = (known, image.deletedTopics)
@@ -108,6 +116,8 @@ final class CoordinatedQueues: CoordinatedState {
     /// Once for all that has happened in a turn of the event loop.
     private func settle() {
         isSettleScheduled = false
+        updateLimits()
+        publishSoon()
         let output = coordinator.settle(at: log.time)
         if coordinator.hasChanged { log.writeSoon() }
         calls.tell(output.answers, after: log)
@@ -120,6 +130,36 @@ final class CoordinatedQueues: CoordinatedState {
         for read in output.reads { begin(read) }
     }
 
+    // MARK: Limits and status
+
+    private func updateLimits() {
+        let image = image
+        let level = image.features[MetadataFeatures.metadataVersion] ?? 0
+        let hasRoom = registry.account(
+            coordinator.unfinishedCount, of: ObjectIdentifier(self), image: image)
+        coordinator.allow(pages: level >= MetadataFeatures.shareGroupPages, growth: hasRoom)
+    }
+
+    func status(of group: String) -> QueueStatus {
+        QueueStatus(of: group, in: coordinator, image: image, at: log.time)
+    }
+
+    private func publishSoon() {
+        guard !isPublishScheduled else { return }
+        isPublishScheduled = true
+        log.after(Self.publishInterval) { [self] in
+            isPublishScheduled = false
+            updateLimits()
+            let statuses = coordinator.queues.keys.map(status(of:))
+            registry.publish(statuses, of: ObjectIdentifier(self))
+            // These statuses change with time and with the limits, also without a step.
+            if coordinator.unfinishedCount > 0 || statuses.contains(where: { !$0.blocked.isEmpty })
+            {
+                publishSoon()
+            }
+        }
+    }
+
     // MARK: Reading
 
     private func name(of id: TopicPartition) -> PartitionName? {
@@ -127,7 +167,7 @@ final class CoordinatedQueues: CoordinatedState {
     }
 
     private func begin(_ read: QueueRead) {
-        guard let name = name(of: read.partition) else { return failed(read) }
+        guard let name = name(of: read.partition) else { return retry(read, after: .nothing) }
         guard read.kind != .bounds else { return findBounds(of: name, for: read) }
         let request = FetchRecordsRequest(
             partition: name, offset: read.offset, maxBytes: read.maxBytes,
@@ -139,7 +179,7 @@ final class CoordinatedQueues: CoordinatedState {
                 case .success(let outcome): unpack(outcome, for: read)
                 case .failure(let error) where error.code == .offsetOutOfRange:
                     findBounds(of: name, for: read)
-                case .failure: failed(read)
+                case .failure(let error): retry(read, after: .failed(reason: error.message))
                 }
             })
     }
@@ -153,13 +193,20 @@ final class CoordinatedQueues: CoordinatedState {
                 // A leader that no controller confirms may have been replaced, and lack the newest records.
                 let offsets = ((try? result.get()) ?? []).compactMap { try? $0.get() }
                     .filter { $0.unconfirmedMilliseconds == 0 }.compactMap(\.offset)
-                guard offsets.count == 2 else { return failed(read) }
+                guard offsets.count == 2 else {
+                    return retry(
+                        read, after: .failed(reason: "no confirmed leader reports its offsets"))
+                }
                 take(.bounds(start: offsets[0], end: max(offsets[0], offsets[1])), of: read)
             })
     }
 
     private func unpack(_ fetched: FetchOutcome, for read: QueueRead) {
-        guard fetched.batches.readableBytes > 0 else { return failed(read) }
+        guard fetched.batches.readableBytes > 0 else {
+            let empty = QueueRead.Outcome.failed(
+                reason: "its leader has no record at offset \(read.offset)")
+            return retry(read, after: read.kind == .ahead ? .nothing : empty)
+        }
         let unpacked: ServiceCall<QueueRead.Outcome> = log.call { [self] result in
             switch result {
             case .success(let outcome):
@@ -168,7 +215,7 @@ final class CoordinatedQueues: CoordinatedState {
                 log.replica.environment.logger.error(
                     "a share group can't read on",
                     metadata: ["group": "\(read.group)", "error": "\(error)"])
-                log.after(.seconds(10)) { [self] in take(.nothing, of: read) }
+                log.after(.seconds(10)) { [self] in take(.failed(reason: error.message), of: read) }
             }
         }
         log.replica.environment.workers.perform(
@@ -181,14 +228,14 @@ final class CoordinatedQueues: CoordinatedState {
         }
     }
 
-    private func failed(_ read: QueueRead) {
-        log.after(Self.pause) { [self] in take(.nothing, of: read) }
+    private func retry(_ read: QueueRead, after outcome: QueueRead.Outcome) {
+        log.after(Self.pause) { [self] in take(outcome, of: read) }
     }
 
     private func take(_ outcome: QueueRead.Outcome, of read: QueueRead) {
         // Partitions are asked for by name, which another topic may have by now.
         let isMeant = image.topics[read.partition.topic] != nil
-        step { $0.take(isMeant ? outcome : .nothing, of: read) }
+        step { $0.take(isMeant ? outcome : .nothing, of: read, at: log.time) }
     }
 
     // MARK: Dead letters
@@ -207,6 +254,7 @@ final class CoordinatedQueues: CoordinatedState {
                 metadata: [
                     "group": "\(letter.group)", "topic": "\(letter.topic)", "error": "\(error)",
                 ])
+            step { $0.failedToWrite(letter, reason: error.message, at: log.time) }
             log.after(.seconds(error.isRetriable ? 2 : 30)) { [self] in
                 step { $0.buried(letter, isWritten: false) }
             }

@@ -15,6 +15,7 @@ struct NodeService: Sendable {
     let measures: NodeMeasures
     let checks: BrokerChecks
     let lifecycle: BrokerLifecycle
+    let queues: QueueRegistry
     /// The quorum as this broker sees it.
     let quorum: @Sendable () async throws -> QuorumView
 
@@ -60,7 +61,7 @@ struct NodeService: Sendable {
             : [
                 "\(strays) logs are set aside; `millrace topic restore` shows them and brings them back"
             ]
-        return bad + replicas.environment.unreadableLogs.findings
+        return bad + replicas.environment.unreadableLogs.findings + queues.problems
             + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }
             + setAside + replicas.stalls + measures.problems
             + replicas.environment.lostRecords.notes

@@ -1,0 +1,102 @@
+import Configuration
+import Coordination
+import Essentials
+import HashTreeCollections
+import Metadata
+import Queues
+
+/// The backlog of one share group, and where the group is blocked.
+struct QueueStatus: Sendable {
+    struct Counts: Sendable {
+        var unfinished = 0
+        var delayed = 0
+    }
+
+    /// The raw values are those of the API and of the metrics.
+    enum Reason: String, CaseIterable, Sendable {
+        case backlogLimit = "backlog_limit"
+        case metadataLevel = "metadata_level"
+        case lockLimit = "lock_limit"
+        case heldKey = "held_key"
+        case readFailure = "read_failure"
+        case deadLetterFailure = "dead_letter_failure"
+    }
+
+    struct Blocked: Sendable {
+        var partition: PartitionName
+        var reason: Reason
+        /// The details, and what to do next.
+        var message: String
+    }
+
+    let group: String
+    /// By topic.
+    private(set) var counts: [String: Counts] = [:]
+    private(set) var blocked: [Blocked] = []
+
+    init(of group: String, in coordinator: QueueCoordinator, image: MetadataImage, at time: Moment)
+    {
+        self.group = group
+        guard let queue = coordinator.queues[group] else { return }
+        for (id, partition) in queue.partitions {
+            guard let topic = image.topics[id.topic]?.name else { continue }
+            counts[topic, default: Counts()].unfinished += partition.unfinishedCount
+            counts[topic, default: Counts()].delayed += partition.delayedCount(
+                wallClock: time.wallClock)
+        }
+        for (id, blockage) in coordinator.blockages(of: group, at: time) {
+            guard let topic = image.topics[id.topic]?.name else { continue }
+            let (reason, message) = Self.explain(
+                blockage, of: group, topic: topic, deadLetterTopic: queue.settings.deadLetterTopic)
+            blocked.append(
+                Blocked(
+                    partition: PartitionName(topic: topic, partition: id.partition), reason: reason,
+                    message: message))
+        }
+    }
+
+    private static func explain(
+        _ blockage: QueueBlockage, of group: String, topic: String, deadLetterTopic: String
+    ) -> (Reason, String) {
+        let setting = Settings.all.shareMaxUnfinishedRecords.name
+        switch blockage {
+        case .backlogLimit(let count):
+            return (
+                .backlogLimit,
+                "new records are not read, because \(count) are unfinished and the coordinating broker has reached "
+                    + "\(setting); if it has the memory, run `millrace config alter --cluster --set \(setting)=N`, or "
+                    + "delete an unused share group with `millrace group delete`"
+            )
+        case .metadataLevel(let count):
+            return (
+                .metadataLevel,
+                "new records are not read, because \(count) are unfinished and a larger backlog needs metadata "
+                    + "level \(MetadataFeatures.shareGroupPages); when all nodes have this release, run "
+                    + "`millrace cluster upgrade`"
+            )
+        case .lockLimit:
+            return (
+                .lockLimit,
+                "workers hold \(QueuePartition.maxHeld) records, which is the limit, and acknowledge none; "
+                    + "`millrace group describe \(group)` names the workers to check"
+            )
+        case .heldKey(let offset, let worker):
+            return (
+                .heldKey,
+                "worker '\(worker)' has held offset \(offset) for over an hour, and later records with its key wait; "
+                    + "stop that worker if it hangs; `millrace group describe \(group)` shows what else it holds"
+            )
+        case .readFailure(let reason):
+            return (
+                .readFailure,
+                "the partition cannot be read (\(reason)); run `millrace topic describe \(topic)`"
+            )
+        case .deadLetterFailure(let reason):
+            return (
+                .deadLetterFailure,
+                "dead letters cannot be written (\(reason)); run `millrace topic describe \(deadLetterTopic)`, or "
+                    + "choose another topic with `millrace group configure \(group) --dead-letter-topic TOPIC`"
+            )
+        }
+    }
+}

@@ -1,0 +1,140 @@
+internal import Coordination
+internal import Essentials
+internal import Protocol
+internal import SwiftProtobuf
+
+/// A partition is stored as a header and, from metadata level 7 on, as pages of its backlog. Below that level the header
+/// has the whole backlog *inline*.
+///
+/// A step writes only the pages that it has changed, and then the header. Any prefix of those records is a valid state
+/// (SG4), so they need not share a batch: workers are told nothing before all are committed, and entries at or above the
+/// stored `next` are ignored by `init(restoring:)`.
+extension QueuePartition {
+    /// Which keys of `__share_group_state` the partition uses.
+    struct Layout: Sendable {
+        /// The slot of each stored page. The key has the slot and not the page number, so that the number of keys, and of
+        /// tombstones, is bounded by the largest backlog and does not grow with the records that pass through.
+        fileprivate var slots: [Int64: UInt32] = [:]
+        /// Slots that have a value which is no longer needed.
+        fileprivate var staleSlots: [UInt32] = []
+        fileprivate var freeSlots: [UInt32] = []
+        /// The slots that were found at loading, which `nextSlot` passes over.
+        fileprivate var loadedSlots: Set<UInt32> = []
+        fileprivate var nextSlot: UInt32 = 0
+        /// The stored header; `nil` if there is none, or if the pages may lack some of the backlog.
+        fileprivate var header: WireQueuePartitionValue?
+
+        var usedSlots: [UInt32] { (slots.values + staleSlots).sorted() }
+
+        fileprivate mutating func slot(for page: Int64) -> UInt32 {
+            let slot = slots[page] ?? staleSlots.popLast() ?? freeSlots.popLast() ?? newSlot()
+            slots[page] = slot
+            return slot
+        }
+
+        private mutating func newSlot() -> UInt32 {
+            while loadedSlots.contains(nextSlot) { nextSlot += 1 }
+            nextSlot += 1
+            return nextSlot - 1
+        }
+    }
+
+    /// The newest record of each of a partition's keys, while the coordinator loads.
+    struct Stored: Sendable {
+        var header: QueueRecord.Header?
+        /// By slot; none is empty.
+        var pages: [UInt32: [QueueEntry]] = [:]
+    }
+
+    /// Workers keep what they hold, for the time of a whole lock.
+    init(
+        restoring header: QueueRecord.Header, pages: [UInt32: [QueueEntry]],
+        _ settings: QueueSettings, at time: Moment
+    ) {
+        self.init(next: header.next, givenUp: header.givenUp, missed: header.missed)
+        lastDelivery = time.now
+        backlog.order(byKey: settings.isOrderedByKey)
+        layout.loadedSlots = Set(pages.keys)
+        if header.inline.isEmpty { layout.header = wireHeader }
+        // Both exist if a coordinator failed while it converted the state to pages, which are then the newer.
+        for entry in header.inline { restore(entry, settings, at: time) }
+        let ordered = pages.map { (page: Backlog.page(of: $1[0].offset), slot: $0, entries: $1) }
+            .sorted { ($0.page, $0.slot) < ($1.page, $1.slot) }
+        for (page, slot, entries) in ordered {
+            // Two slots have the same page only if a record between them was unreadable; both count then.
+            if let other = layout.slots.updateValue(slot, forKey: page) {
+                layout.staleSlots.append(other)
+                backlog.changedPages.insert(page)
+            }
+            for entry in entries { restore(entry, settings, at: time) }
+        }
+        hasChanged = !backlog.changedPages.isEmpty
+    }
+
+    private mutating func restore(_ entry: QueueEntry, _ settings: QueueSettings, at time: Moment) {
+        guard entry.offset < next else {
+            backlog.changedPages.insert(Backlog.page(of: entry.offset))
+            return
+        }
+        var entry = entry
+        if case .held(let worker, let since, _) = entry.state {
+            entry.state = .held(by: worker, since: since, until: time.now + settings.lockDuration)
+        }
+        backlog.set(entry, isStored: false)
+    }
+
+    private var wireHeader: WireQueuePartitionValue {
+        .with { ($0.nextOffset, $0.givenUp, $0.missed) = (next.rawValue, givenUp, missed) }
+    }
+
+    /// The records that bring what is stored up to date, in the order in which they must be written.
+    mutating func takeRecords(_ key: QueueRecord.Key, usesPages: Bool) -> [StoredRecord] {
+        var header = wireHeader
+        var changed = backlog.changedPages
+        backlog.changedPages = []
+        guard usesPages else {
+            header.unfinished = runs(of: backlog.entries(), isInline: true)
+            layout.header = nil
+            return [key.header(header)]
+        }
+        if layout.header == nil { changed.formUnion(backlog.pageNumbers) }
+        let pages = changed.sorted().map { (number: $0, entries: backlog.entries(inPage: $0)) }
+        for page in pages where page.entries.isEmpty {
+            if let slot = layout.slots.removeValue(forKey: page.number) {
+                layout.staleSlots.append(slot)
+            }
+        }
+        var records: [StoredRecord] = []
+        for page in pages where !page.entries.isEmpty {
+            var value = WireQueuePageValue()
+            value.unfinished = runs(of: page.entries, isInline: false)
+            records.append(key.page(layout.slot(for: page.number), value))
+        }
+        records += layout.staleSlots.map { key.page($0, nil) }
+        layout.freeSlots += layout.staleSlots
+        layout.staleSlots = []
+        if layout.header != header { records.append(key.header(header)) }
+        layout.header = header
+        return records
+    }
+
+    /// Combines entries that follow each other and of which the same is stored.
+    private func runs(of entries: [QueueEntry], isInline: Bool) -> [WireUnfinishedRun] {
+        var runs: [WireUnfinishedRun] = []
+        var successor: QueueEntry?
+        for var entry in entries {
+            entry.cachedBytes = 0
+            // What a record itself says would split the inline runs, which every step writes.
+            if isInline, entry.deliveries == 0 { entry.dueAt = 0 }
+            if isInline || !backlog.isOrderedByKey { entry.keyHash = QueueEntry.unknownKey }
+            if entry == successor {
+                runs[runs.count - 1].count += 1
+            } else {
+                runs.append(WireUnfinishedRun(entry))
+            }
+            entry.offset += 1
+            successor = entry
+        }
+        return runs
+    }
+}
