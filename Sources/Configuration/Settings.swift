@@ -523,7 +523,7 @@ package struct Settings: Sendable {
         documentation: "The most members that a group may have.")
     package let shareMaxUnfinishedRecords = Setting(
         broker: "share.coordinator.max.unfinished.records", .integer(0...Int64(Int32.max)),
-        default: 4_000_000,
+        default: 2_000_000,
         documentation:
             "The most unfinished records that a broker tracks for all its share groups, at about 100 bytes of "
             + "memory each. Beyond it, a group stops reading a partition in which it has 9,000.")

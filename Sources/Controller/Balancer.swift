@@ -143,8 +143,10 @@ package struct Balancer: Sendable {
 
     /// Leaders by count weigh little, so that measured traffic decides where there is some.
     private static let topicWeights = TopicCounts(1, 0.25)
-    /// Traffic is no reason to copy a partition that is larger than what it serves in this many seconds.
-    private static let paybackTime = 30.0 * 86_400
+    /// While brokers serve less than `lightLoad` bytes a second, traffic is no reason to copy a partition that is larger
+    /// than what it serves in `paybackTime` seconds.
+    private static let lightLoad = Double(8 << 20)
+    private static let paybackTime = 3_600.0
 
     private let original: [ReassignmentPlanner.Partition]
     private var brokers: [Broker]
@@ -330,7 +332,9 @@ package struct Balancer: Sendable {
             let share = carried * scale
             var gains = share * (gap - share) * weights
             let served = Measure.served.rawValue
-            if isCopy, partitions[index].size > carried[served] * Self.paybackTime {
+            if isCopy, mean[served] < Self.lightLoad,
+                partitions[index].size > carried[served] * Self.paybackTime
+            {
                 gains[served] = min(0, gains[served])
             }
             let topic = partitions[index].topic

@@ -63,6 +63,8 @@ struct BrokerReadiness: Sendable {
         var report: BrokerReport?
         /// Since when more than half of its peers fail to reach it.
         var failingSince: MonotonicTime?
+        /// Since when some of its peers, but no more than half, fail to reach it.
+        var partlyFailingSince: MonotonicTime?
         /// The peers that have not reached it, by id.
         var missingPeers: [NodeID] = []
     }
@@ -73,6 +75,9 @@ struct BrokerReadiness: Sendable {
         case unproven
         case failing
     }
+
+    /// How long a minority of peers can keep a broker from becoming ready; longer than DNS keeps an old address.
+    private static let maxWaitForMinority = Duration.seconds(120)
 
     private var entries: [NodeID: Entry] = [:]
 
@@ -110,7 +115,17 @@ struct BrokerReadiness: Sendable {
         } else if entry.status == .unreachable {
             entry.status = .stabilizing(since: nil)
         }
+        let isPartlyFailing =
+            failures > 0 && failures == entry.missingPeers.count && entry.failingSince == nil
+        entry.partlyFailingSince = isPartlyFailing ? entry.partlyFailingSince ?? now : nil
         guard case .stabilizing(let start) = entry.status else { return }
+        // The fault may be the peer's, as with a broken resolver. Waiting forever would also block the peer's restart.
+        if let since = entry.partlyFailingSince,
+            now - since >= stabilization + Self.maxWaitForMinority
+        {
+            entry.status = .ready
+            return
+        }
         guard entry.missingPeers.isEmpty else {
             // A peer that has only just joined has no result yet, which is no reason to start again.
             if failures > 0 { entry.status = .stabilizing(since: nil) }

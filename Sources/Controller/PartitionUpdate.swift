@@ -107,9 +107,13 @@ struct PartitionUpdate {
 
         var leader = state.leader
         var election: Election.Kind?
+        // C16: a leader that can stay gives way only to a broker that is as ready as it is.
+        let rankToLead = min(
+            leader.flatMap { isr.contains($0) ? readiness.rank(of: $0) : nil } ?? .unproven,
+            .unproven)
         // Whoever writes has to look for a new leader epoch anyway when a replica is taken away.
         if prefersFirstReplica || (isReassigned && isAnyTaken), let first = plan.replicas.first,
-            first != leader, isr.contains(first), readiness.rank(of: first) != .failing
+            first != leader, isr.contains(first), readiness.rank(of: first) <= rankToLead
         {
             leader = first
             election = isReassigned ? .reassigned : .preferred

@@ -12,8 +12,10 @@ internal import SwiftProtobuf
 extension QueuePartition {
     /// Which keys of `__share_group_state` the partition uses.
     struct Layout: Sendable {
-        /// The slot of each stored page. The key has the slot and not the page number, so that the number of keys, and of
-        /// tombstones, is bounded by the largest backlog and does not grow with the records that pass through.
+        /// The slot of each stored page.
+        ///
+        /// The key has the slot and not the page number, so that the number of keys, and of tombstones, is bounded by the
+        /// largest backlog and does not grow with the records that pass through.
         fileprivate var slots: [Int64: UInt32] = [:]
         /// Slots that have a value which is no longer needed.
         fileprivate var staleSlots: [UInt32] = []

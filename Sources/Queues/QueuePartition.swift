@@ -25,8 +25,9 @@ package struct QueuePartition: Sendable {
     package static let maxHeld = 10_000
     /// With this many unfinished records, a partition is read further only if `QueueLimits.mayGrow`.
     package static let guaranteedBacklog = 9_000
-    /// The most entries that reads add to a partition without pages. Redelivery may double them, and releases before
-    /// metadata level 7 load no more than that.
+    /// The most entries that reads add to a partition without pages.
+    ///
+    /// Redelivery may double them, and releases before metadata level 7 load no more than that.
     static let maxInlineEntries = 10_000
     /// The most dead letters that are being written at a time.
     private static let maxDeadLetters = 1_000

@@ -76,6 +76,10 @@ extension RaftNode {
     ) {
         recordContact(of: request.replica, in: &leader, now) { progress in
             progress.isDurable = request.isDurable
+            // R25: a controller that has quarantined its log is no longer caught up, however recently it was.
+            if request.isDurable, request.fetchOffset < progress.endOffset ?? 0 {
+                progress.lastCaughtUp = nil
+            }
             // What a voter holds counts for commits, so it has to be on stable storage there.
             let isCounted = voterSet?.isVoter(request.replica) ?? false
             guard isValid, request.isDurable || !isCounted else { return }

@@ -162,7 +162,9 @@ package struct FileError: Error, Hashable, Sendable {
         return !isOfLostFile
             && ["write", "truncate", "rename", "remove", "make the directory"].contains(operation)
     }
-    /// Whether a file that exists could not be read. That says nothing about its bytes, and a retry may succeed.
+    /// Whether a file that exists could not be read.
+    ///
+    /// That says nothing about its bytes, and a retry may succeed.
     var isUnreadable: Bool {
         ["read", "open", "look at", "list"].contains(operation) && isOfOneDisk && !isOfLostFile
             && ![ENOTDIR, EISDIR, ELOOP, EROFS].contains(code)

@@ -9,7 +9,10 @@ extension Log {
     /// - Parameter offset: all below is good.
     package func markDamaged(at offset: Offset) throws(LogError) {
         try checkMayTruncate()
+        let isMarked = refusal != nil
         refusal = .damaged(at: offset)
+        // A crash while the marker is written again would leave it empty.
+        guard !isMarked else { return }
         try health.watch { () throws(FileError) in
             try DamageMarker(logEndOffset: logEndOffset).write(in: directory, fileSystem)
         }

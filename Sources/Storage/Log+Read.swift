@@ -149,6 +149,7 @@ extension Log {
                 return (expected, .missingRecords(from: expected, to: segment.baseOffset))
             }
             var walk = SegmentWalk(segment, epochs: epochs, checksCRC: true)
+            walk.logStart = logStartOffset
             do throws(LogError) {
                 try walk.run()
             } catch {

@@ -159,8 +159,13 @@ package final class Log {
                 try recovery.run(closed: closed)
             } catch {
                 guard error.isUnreadable, !options.failsIfUnreadable else { throw error }
-                // The unsynced records may not have been rewritten.
-                abandoned?.keepsUnsynced = false
+                // S15: the unsynced records are given up only if they themselves are unreadable, and still are now.
+                do throws(LogError) {
+                    try abandoned?.rewriteKeptRecords(in: directory, fileSystem)
+                } catch {
+                    guard error.isUnreadable else { throw error }
+                    abandoned?.keepsUnsynced = false
+                }
                 recovery = LogRecovery(
                     directory: directory, config: config, fileSystem: fileSystem,
                     checkpoint: checkpoint, isClean: false, isSynced: isSynced)

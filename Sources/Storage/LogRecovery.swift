@@ -122,8 +122,12 @@ struct LogRecovery {
         let known = Set(bases)
         for name in names {
             if name == DamageMarker.fileName {
-                damageMarker = try io { () throws(FileError) in
-                    try DamageMarker(readingIn: directory, fileSystem)
+                do throws(FileError) {
+                    damageMarker = try DamageMarker(readingIn: directory, fileSystem)
+                } catch {
+                    // A bad sector in the marker must not prevent the repair that it asks for.
+                    guard locatesUnreadable, error.isUnreadable else { throw .io(error) }
+                    damageMarker = DamageMarker(logEndOffset: .max)
                 }
             }
             if name == EpochCache.fileName { hasEpochFile = true }

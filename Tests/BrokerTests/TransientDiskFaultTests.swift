@@ -166,10 +166,10 @@ import Testing
             _ = try await cluster.produce(["last"], to: "t", at: 2)
             #expect(try cluster.segments("t", at: 1) == cluster.segments("t", at: 2))
             #expect(try cluster.manager(1).disks.disks.allSatisfy { !$0.hasFailed })
-            // The reopened directory can be shut down cleanly.
+            // S5: a restart must not hide what the failure may have lost.
             await cluster.stop(1)
             try await cluster.start(1)
-            #expect(try cluster.manager(1).disks.previousBrokerEpoch != .none)
+            #expect(try cluster.manager(1).disks.previousBrokerEpoch == .none)
         }
     }
 

@@ -75,6 +75,15 @@ import Testing
         #expect(leader == 2 && test.ready == [1, 2])
     }
 
+    @Test mutating func oneFaultyPeerDoesNotKeepABrokerUnreadyForever() throws {
+        test.isCut = { $0 == 1 && $1 == 3 }
+        try restart(3)
+        try test.run(for: .seconds(120))
+        #expect(test.ready == [1, 2])
+        try test.run(for: .seconds(20))
+        #expect(test.ready == [1, 2, 3])
+    }
+
     @Test mutating func aFailoverPrefersAReadyReplicaAndFallsBackToAnyOther() throws {
         try restart(2)
         test.kill(3)

@@ -75,6 +75,14 @@ extension QuorumSnapshotTests {
             try await has(records, members)
             #expect(isQuarantined(id, cluster))
             for member in members { await member.stop() }
+
+            // Without a readable bound it can't know that the refetch had finished.
+            try Data("garbage".utf8).write(
+                to: URL(filePath: "\(cluster.path(id))/\(AcknowledgedEnd.fileName)"))
+            let alone = try await cluster.start(id, change: Self.often)
+            let problems = try await alone.node.onLoop { $0.problems }
+            #expect(problems.first?.contains("lost") == true)
+            await alone.stop()
         }
     }
 

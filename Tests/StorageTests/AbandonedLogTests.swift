@@ -45,6 +45,16 @@ import Testing
         }
     }
 
+    /// S15.
+    @Test func aTransientReadErrorDoesNotCostTheUnsyncedRecords() throws {
+        let disk = SimulatedDisk(seed: 1)
+        let options = RecoveryOptions(abandoned: try abandon(on: disk, keepsUnsynced: true))
+        let directory = try LogDirectory.open("/d", fileSystem: disk)
+        disk.fail(DiskFault(code: EIO) { $0 == "read" && $1.hasSuffix(".log") })
+        let log = try directory.openLog("t-0", config: smallSegments(1_500), options: options).0
+        #expect(log.logEndOffset == 20)
+    }
+
     @Test func corruptionInDurableRecordsIsReportedAndNotTruncated() throws {
         let disk = SimulatedDisk(seed: 1)
         let abandoned = try abandon(on: disk, keepsUnsynced: false)

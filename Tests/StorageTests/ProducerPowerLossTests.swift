@@ -74,8 +74,8 @@ private struct ProducerRun {
         }
         let end = log.logEndOffset
         switch random(0...9) {
-        case 0:
-            // Something was left out, or an older epoch comes late.
+        case 0 where !sent.isEmpty || epoch > 0:
+            // Something was left out, or an older epoch comes late. An unknown producer may start anywhere.
             #expect(throws: LogError.self, "seed \(seed)") {
                 try log.send(
                     producerBatch(id, epoch, sequence: next + 2, transactional: isTransactional))

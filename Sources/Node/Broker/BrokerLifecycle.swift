@@ -16,7 +16,7 @@ internal import Synchronization
 /// disk, nor whatever else the process does can make the broker look dead. A broker whose data loop has
 /// stalled asks to be fenced instead (C16).
 final class BrokerLifecycle: @unchecked Sendable {
-    // Sendable: the constants are, `membership` and `lastReadiness` are guarded, and all else is touched on `eventLoop` only.
+    // Sendable: the constants are, locks guard what they hold, and all else is touched on `eventLoop` only.
 
     private struct Registration {
         var request: RegistrationRequest
@@ -192,7 +192,8 @@ final class BrokerLifecycle: @unchecked Sendable {
         case .sendHeartbeat(let epoch, let wantsShutdown):
             timer?.cancel()
             var report = makeReport?()
-            report?.wasReady = readiness?.readyBrokers[nodeID] == epoch
+            // A controller of 0.9.0 reports no readiness, and its successor must not make all brokers unready at once.
+            report?.wasReady = readiness.map { $0.readyBrokers[nodeID] == epoch } ?? true
             var request = HeartbeatRequest(
                 broker: nodeID, epoch: epoch, appliedOffset: appliedOffset(),
                 wantsFence: report?.hasStalledLoop ?? false, wantsShutdown: wantsShutdown)

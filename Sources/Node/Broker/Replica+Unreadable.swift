@@ -63,7 +63,13 @@ extension Replica {
         guard let log = giveDamagedLogAway()?.opened.log else { return manager.openings.end() }
         environment.onPool { [self] in
             try? log.close(clean: false)
-            eventLoop.execute { manager.opened(self, .failure(error)) }
+            eventLoop.execute { [self] in
+                // S16: the directory may fail before the log is opened again, and lose its unsynced records.
+                if hasConfirmedUnsynced, abandonedLog == nil {
+                    abandonedLog = log.abandon(keepsUnsynced: true)
+                }
+                manager.opened(self, .failure(error))
+            }
         }
     }
 }

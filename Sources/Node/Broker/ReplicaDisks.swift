@@ -392,7 +392,9 @@ final class ReplicaDisks: Sendable {
                     metadata: ["directory": "\(disk.directory.path)", "error": "\(failure)"])
             }
             do throws(LogError) {
-                try disk.directory.close(clean: clean, brokerEpoch: brokerEpoch)
+                // S5: what a failed sync has lost is known only in memory, so the next start must not trust the logs.
+                try disk.directory.close(
+                    clean: clean && disk.reopeningAttempts == 0, brokerEpoch: brokerEpoch)
             } catch {
                 logger.error(
                     "a log directory could not be closed in order",

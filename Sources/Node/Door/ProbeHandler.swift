@@ -40,8 +40,10 @@ enum ProbeHandler {
                 }
                 completion(nil)
             } catch {
-                // A release without this method has been reached all the same.
-                completion(error.status == .unimplemented ? nil : error)
+                // A release without this method has been reached all the same. For a newer one the address leads elsewhere.
+                let isOldRelease =
+                    (broker.featureLevels?.upperBound ?? 0) < MetadataFeatures.pinnedPartitions
+                completion(error.status == .unimplemented && isOldRelease ? nil : error)
             }
         }
     }

@@ -69,9 +69,10 @@ package struct HealthSummary: Sendable, Equatable {
                         ?? "wait until they have caught up; if that doesn't happen, see the brokers' logs"),
                 isGood: false)
         } else if let cause = problems.first(where: { problem in
-            silentVoters.contains { problem.contains("controller \($0) ") }
+            silentVoters.contains { problem.contains("controller \($0) runs ") }
+                || down.contains { problem.contains("broker \($0) is fenced ") }
         }) {
-            // The voter may run, as with a new disk; then starting it is the wrong advice.
+            // The node runs, with a new disk or a stalled event loop, so starting it is the wrong advice.
             self.init(sentence: cause, isGood: false)
         } else if !silentVoters.isEmpty {
             self.init(

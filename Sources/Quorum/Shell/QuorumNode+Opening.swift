@@ -53,7 +53,7 @@ extension QuorumNode {
         let local = ReplicaKey(id: options.local, directory: options.directory)
         let raft = RaftNode(
             local: local, voters: found.voters, bootstrap: addresses.bootstrapIDs, config: config,
-            election: stored ?? .initial, log: found.state, acknowledged: lastAcknowledgedEnd(),
+            election: stored ?? .initial, log: found.state, acknowledged: voteBound(stored),
             snapshot: found.snapshot,
             generator: SeededGenerator(seed: .random(in: .min ... .max)), now: now)
         if raft.lostEnd != nil {
@@ -116,6 +116,25 @@ extension QuorumNode {
                 "the note of what this controller acknowledged can't be read",
                 metadata: ["error": "\(error)"])
             return nil
+        }
+    }
+
+    /// The log end that a candidate must have for this controller's vote, even if its own log is shorter.
+    ///
+    /// R27: after a quarantine the file is all that limits the votes of an empty log. If it exists and can't be read,
+    /// the strictest bound applies, until this controller has caught up with a leader.
+    private func voteBound(_ stored: ElectionState?) -> EpochEnd? {
+        if let end = lastAcknowledgedEnd() { return end }
+        guard options.isController, let stored else { return nil }
+        let directory = options.directoryPath
+        let bound = EpochEnd(epoch: stored.epoch, endOffset: .max)
+        do throws(FileError) {
+            let size = try fileSystem.size(of: "\(directory)/\(AcknowledgedEnd.fileName)") ?? 0
+            let wasQuarantined = try fileSystem.isDirectory(
+                "\(directory)/\(LogDirectory.corruptMetadataFolder)")
+            return size > 0 && wasQuarantined ? bound : nil
+        } catch {
+            return bound
         }
     }
 

@@ -10,7 +10,10 @@ struct CorruptLog {
     let error: QuorumError
     /// The participation in which the corruption was found; `nil` if it was found at the start.
     var previous: Participation?
+    /// When the log was last found corrupt.
     let since: MonotonicTime
+    /// When this controller stopped fetching.
+    var leftAt: MonotonicTime
     /// Whether anything shows that the cluster has another controller.
     var hasPeers: Bool
     /// The controller that was last named as the leader.
@@ -18,7 +21,8 @@ struct CorruptLog {
 
     var problem: String {
         "it does not vote until the other controllers have a leader (`millrace quorum status` shows which "
-            + "of them to start), because \(error)"
+            + "of them to start), because \(error); if the others are no majority of intact controllers, see "
+            + "\"When only a minority is left\" in Deploy/lost-quorum.md"
     }
 }
 
@@ -55,7 +59,8 @@ extension QuorumNode {
     func awaitRefetch(after error: QuorumError) {
         let hasPeers =
             options.bootstrapServers.count > 1 || voters.contains { $0.id != options.local }
-        var corrupt = CorruptLog(error: error, since: now, hasPeers: hasPeers, leader: lastLeader)
+        var corrupt = CorruptLog(
+            error: error, since: now, leftAt: now, hasPeers: hasPeers, leader: lastLeader)
         switch phase {
         case .running(let running):
             corrupt.previous = running
@@ -65,6 +70,7 @@ extension QuorumNode {
             phase = .corrupt(corrupt)
         case .corrupt(let earlier):
             corrupt.hasPeers = earlier.hasPeers
+            corrupt.leftAt = earlier.leftAt
             phase = .corrupt(corrupt)
         case .created: phase = .corrupt(corrupt)
         case .stopping, .ended: return
@@ -143,8 +149,11 @@ extension QuorumNode {
         phase = .corrupt(corrupt)
         // Only the leader's own response counts: followers go on naming a leader that has died.
         guard answer.outcome == .fencedEpoch, corrupt.previous?.isUsingDisk != true else { return }
+        // R13: only a leader that is still in office now has a majority without this controller's earlier fetches.
+        guard now - corrupt.leftAt > options.fetchTimeout * 2 else { return }
         do throws(QuorumError) {
-            let epoch = max(try storedElection().epoch, lastAcknowledgedEnd()?.epoch ?? 0)
+            let epoch = max(
+                try storedElection().epoch, lastAcknowledgedEnd()?.epoch ?? 0, lastKnown.epoch)
             guard answer.epoch >= epoch else { return }
             try quarantineLog(acknowledgedThrough: epoch)
         } catch {

@@ -99,6 +99,11 @@ extension QuorumNode {
                 isCorrupt = error.isDamage
                 logger.error("the metadata log can't be read", metadata: ["error": "\(error)"])
                 outcome = .unavailable
+                // A leader that the quorum needs stays in office, and the replica has to get past the corruption.
+                if isCorrupt, let snapshot = running.raft.snapshot, snapshot.endOffset > answer.from
+                {
+                    outcome = .snapshot(snapshot)
+                }
             }
         }
         let response = FetchResponse(epoch: answer.epoch, leader: answer.leader, outcome: outcome)
