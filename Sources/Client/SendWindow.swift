@@ -258,12 +258,15 @@ struct SendWindow<Batch> {
             oldest.number == logEnd
         {
             // Nothing is missing before it, so the broker may have this batch and no longer remember it, as after
-            // compaction. With a new number it would be written twice.
+            // compaction. With new numbers it and the ones after it would be written twice.
             let error = MillraceError(
                 .outOfOrderSequenceNumber,
                 "the partition no longer knows whether this batch was written",
                 isOutcomeUnknown: true)
-            entries[0].state = .over(.failure(error))
+            for index in entries.indices
+            where entries[index].isWaiting && entries[index].isOutcomeUnknown {
+                entries[index].state = .over(.failure(error))
+            }
             return
         }
         if numbers.beginEpoch() {

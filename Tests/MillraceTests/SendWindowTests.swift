@@ -112,9 +112,8 @@ internal import Testing
             #expect(window.send() == [1])
             window.answer(1, .outOfSequence, after: time)
         }
-        #expect(window.over() == [1])
-        #expect(window.send() == [2])
-        #expect(window.numbers == [.init(0, 20)])
+        #expect(window.over() == [1, 2])
+        #expect(window.send() == [])
     }
 
     @Test func afterAnIdleTimeTheFirstBatchGoesAlone() {

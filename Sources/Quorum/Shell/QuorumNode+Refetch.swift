@@ -98,7 +98,9 @@ extension QuorumNode {
         if !corrupt.hasPeers, now - corrupt.since >= options.fetchTimeout * 3 {
             return giveUp(corrupt.error)
         }
-        if now - corrupt.since >= Self.reopenInterval, corrupt.previous?.isUsingDisk != true {
+        // The wait before a quarantine must fit between two openings, since a successful one restarts it.
+        let interval = max(Self.reopenInterval, options.fetchTimeout * 2 + .seconds(5))
+        if now - corrupt.since >= interval, corrupt.previous?.isUsingDisk != true {
             reopenCorruptLog()
         }
         guard case .corrupt = phase else { return }
