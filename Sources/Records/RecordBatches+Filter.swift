@@ -193,7 +193,7 @@ extension RecordBatchHeader {
         attributes & Attribute.deleteHorizon == 0 ? nil : baseTimestamp
     }
 
-    /// The delete horizon that marks a batch as purged. It is in the past for every reader, Kafka's included.
+    /// The delete horizon that marks a batch as purged; it is in the past for every reader, Kafka's included.
     package static let purgedHorizon: Int64 = 0
 
     /// Whether compaction has removed an expired tombstone or transaction marker from these offsets.

@@ -96,6 +96,9 @@ def with_short_timers(plan, nodes):
     timers = {
         "retention": chance.choice([1, 3]), "tombstones": chance.choice([0.1, 1, 3]),
         "producer ids": chance.choice([2, 5, 3600]), "transactional ids": chance.choice([2, 10])}
+    if plan["once"]:
+        # A retry that outlasts the producer's state is a second record, which rightly has a second effect.
+        timers["producer ids"] = 3600
     more = [
         {"at": round(chance.uniform(2, plan["seconds"]), 3), "kind": kind,
          "node": chance.choice(nodes[plan["controllers"]:]), "for": round(chance.uniform(6, 15), 3),

@@ -57,7 +57,7 @@ struct ClusterHealthCommand: AsyncParsableCommand {
         if !health.isGood { throw ExitCode(1) }
     }
 
-    /// What the nodes report. A node that reports nothing is a problem too, since nothing proves that it works.
+    /// What the nodes report; a node that does not respond is a problem too, since nothing proves that it works.
     ///
     /// - Parameter down: nodes that are known to be down, which the summary names anyway.
     private static func problems(

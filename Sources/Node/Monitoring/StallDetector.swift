@@ -1,6 +1,6 @@
 import Essentials
 
-/// Finds what waits without making progress, from periodic samples. A value without a clock.
+/// Finds what waits without making progress, from periodic samples; a value without a clock.
 struct StallDetector {
     /// Something that should advance.
     struct Subject: Hashable {
