@@ -163,6 +163,12 @@ struct ClassicGroup: Sendable {
             renewSession(of: id, &context)
         }
         syncs = [:]
+        // G8: the log must say that the assignment is out of date. Otherwise the next coordinator would find a stable
+        // group, in which nobody has the partitions of a member that was removed.
+        if head.assignmentEpoch == head.epoch, head.epoch > 0 {
+            head.assignmentEpoch = head.epoch - 1
+            isHeadChanged = true
+        }
         phase = .preparing
         waitForMembers(&context)
         completeIfAllHaveJoined(&context)

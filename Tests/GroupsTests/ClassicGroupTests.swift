@@ -178,6 +178,22 @@ import Testing
         #expect(fails(with: .fencedInstanceID) { try groups.call { .classicHeartbeat(old, $0) } })
     }
 
+    @Test func aCoordinatorThatTakesOverAfterAMemberHasLeftContinuesTheRebalance() throws {
+        var groups = try pair()
+        let calls = [try groups.sendJoin("one", owned: [0]), try groups.sendJoin("two")]
+        let generation = try groups.joined(calls[0]).generation
+        _ = try groups.joined(calls[1])
+        try groups.share(generation, leader: "one", ["one": [0], "two": [1]])
+        for _ in 0..<100 where groups.state == .stable {
+            try groups.beat("one", generation)
+            groups.wait(.seconds(1))
+        }
+        #expect(groups.coordinator.describe(groups.group)?.members.count == 1)
+        try groups.takeOver()
+        #expect(groups.state == .joining)
+        #expect(try groups.joined(groups.sendJoin("one")).generation == generation + 1)
+    }
+
     @Test func aCoordinatorThatTakesOverBetweenJoinAndSyncHasThemJoinAgain() throws {
         var groups = try pair()
         let calls = [try groups.sendJoin("one", owned: [0]), try groups.sendJoin("two")]
