@@ -56,7 +56,9 @@ extension ControllerState {
             draft.append(
                 .partition(
                     TopicPartition(topic: topic.id, partition: Int32(count + index)),
-                    newPartition(on: replicas, isExplicit: !growth.assignments.isEmpty)))
+                    newPartition(
+                        of: topic.name, in: image, on: replicas,
+                        isExplicit: !growth.assignments.isEmpty)))
         }
         guard draft.fits else {
             throw Failure(

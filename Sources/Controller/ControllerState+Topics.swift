@@ -79,7 +79,9 @@ extension ControllerState {
             draft.append(
                 .partition(
                     TopicPartition(topic: id, partition: Int32(number)),
-                    newPartition(on: replicas, isExplicit: !topic.assignments.isEmpty)))
+                    newPartition(
+                        of: topic.name, in: draft.image, on: replicas,
+                        isExplicit: !topic.assignments.isEmpty)))
         }
         guard draft.fits else {
             throw Failure(
@@ -93,11 +95,23 @@ extension ControllerState {
                 replicationFactor: assignments.first?.count ?? 0))
     }
 
-    /// - Parameter isExplicit: whether an operator has chosen the replicas, which pins the partition (C18).
-    func newPartition(on replicas: [NodeID], isExplicit: Bool) -> PartitionState {
+    /// The initial state of a partition.
+    ///
+    /// - Parameters:
+    ///   - image: has the topic's configs.
+    ///   - isExplicit: whether an operator has chosen the replicas, which pins the partition (C18).
+    func newPartition(
+        of topic: String, in image: MetadataImage, on replicas: [NodeID], isExplicit: Bool
+    ) -> PartitionState {
         let isr = replicas.filter(image.isActive)
+        // P3: nothing is committed below min ISR, so an empty log has all committed records. Without these
+        // candidates, the loss of the first leader's disk would leave an empty partition without a leader.
+        let isBelowMinISR =
+            isr.count < image.minInSyncReplicas(topic: topic, replicas: replicas.count)
         var state = PartitionState(
-            replicas: replicas, isr: isr, leader: readiness.firstLeader(of: isr))
+            replicas: replicas, isr: isr,
+            eligibleLeaderReplicas: isBelowMinISR ? replicas.filter { !isr.contains($0) } : [],
+            leader: readiness.firstLeader(of: isr))
         state.isPinned = isExplicit && image.featureLevel >= MetadataFeatures.pinnedPartitions
         return state
     }

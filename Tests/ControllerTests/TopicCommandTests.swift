@@ -168,6 +168,16 @@ import Testing
         try cluster.create("t", assignments: [[1, 2, 3]])
         let state = try cluster.partition("t")
         #expect(state.replicas == [1, 2, 3] && state.isr == [2, 3] && state.leader == 2)
+        #expect(state.eligibleLeaderReplicas.isEmpty)
+    }
+
+    @Test("P3") func partitionCreatedBelowMinISRDoesNotDependOnItsFirstLeader() throws {
+        var cluster = try TestCluster(brokers: 3)
+        cluster.kill(1)
+        cluster.kill(3)
+        try cluster.create("t", assignments: [[1, 2, 3]])
+        let state = try cluster.partition("t")
+        #expect(state.isr == [2] && state.eligibleLeaderReplicas == [1, 3])
     }
 
     @Test("C12") func topicCreatedAgainInheritsNothing() throws {
