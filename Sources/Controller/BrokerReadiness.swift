@@ -67,6 +67,8 @@ struct BrokerReadiness: Sendable {
         var partlyFailingSince: MonotonicTime?
         /// The peers that have not reached it, by id.
         var missingPeers: [NodeID] = []
+        /// Whether it became ready while it was the only active broker, and no peer has reached it since.
+        var isUnprobed = false
     }
 
     /// How good a leader a broker would be, the best first.
@@ -108,6 +110,7 @@ struct BrokerReadiness: Sendable {
         let peers = image.activeBrokers.filter { $0.id != broker.id }
         let results = results(of: peers, for: broker, expectsReports: report != nil)
         entry.missingPeers = results.filter { $0.isReached != true }.map(\.peer)
+        if results.contains(where: { $0.isReached == true }) { entry.isUnprobed = false }
         let failures = results.count { $0.isReached == false }
         entry.failingSince = failures * 2 > results.count ? entry.failingSince ?? now : nil
         if let since = entry.failingSince, now - since >= sessionTimeout {
@@ -133,6 +136,7 @@ struct BrokerReadiness: Sendable {
         }
         // Waiting gains nothing where no other broker could do the work, or where no broker's release probes.
         let isExempt = peers.isEmpty || (report == nil && results.isEmpty)
+        entry.isUnprobed = peers.isEmpty
         let since = start ?? now
         entry.status =
             isExempt || now - since >= stabilization ? .ready : .stabilizing(since: since)
@@ -171,6 +175,8 @@ struct BrokerReadiness: Sendable {
     func rank(of broker: NodeID) -> Rank {
         guard let entry = entries[broker] else { return .unproven }
         if entry.failingSince != nil { return .failing }
+        // C16: being the first to return after an outage does not prove that it can be reached.
+        if entry.isUnprobed, !entry.missingPeers.isEmpty { return .unproven }
         return entry.status == .ready ? .ready : .unproven
     }
 

@@ -44,6 +44,21 @@ import Testing
         #expect(test.ready == [1, 2, 3])
     }
 
+    @Test mutating func theFirstBrokerToReturnTakesNoLeadershipBeforeAPeerHasReachedIt() throws {
+        for id in [1, 2, 3] as [NodeID] { test.kill(id) }
+        try test.start(3)
+        try test.run(for: .seconds(1))
+        #expect(test.ready == [3])
+        // The probes of its peers are dropped, and have not timed out yet.
+        test.unanswered = [3]
+        for id in [1, 2] as [NodeID] { try test.start(id) }
+        try test.run(for: .seconds(1))
+        #expect(!test.cluster.state.readiness.mayLead(3, in: test.cluster.image))
+        test.unanswered = []
+        try test.run(for: .seconds(1))
+        #expect(test.cluster.state.readiness.mayLead(3, in: test.cluster.image))
+    }
+
     @Test mutating func anUnreachableBrokerLeadsOnlyAfterItHasBeenReachedForAWhile() throws {
         test.isCut = { $1 == 3 }
         try restart(3)

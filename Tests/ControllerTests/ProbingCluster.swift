@@ -10,6 +10,8 @@ struct ProbingCluster {
     var running: [NodeID] = []
     /// Whether the first broker fails to reach the second.
     var isCut: (NodeID, NodeID) -> Bool = { _, _ in false }
+    /// Brokers whose probes have no result yet.
+    var unanswered: Set<NodeID> = []
     /// Brokers of a release that does not probe.
     var outdated: Set<NodeID> = []
     var stalled: Set<NodeID> = []
@@ -67,7 +69,8 @@ struct ProbingCluster {
 
     private mutating func heartbeat(_ id: NodeID) throws {
         var report = BrokerReport()
-        for peer in cluster.image.activeBrokers where peer.id != id {
+        for peer in cluster.image.activeBrokers where peer.id != id && !unanswered.contains(peer.id)
+        {
             report.probes[peer.id] = .init(epoch: peer.epoch, isReached: !isCut(id, peer.id))
         }
         report.wasReady = received[id]?.readyBrokers[id] != nil
