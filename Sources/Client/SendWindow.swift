@@ -20,7 +20,8 @@ internal import NIOCore
 /// **A batch that is lost for good** leaves a gap in the numbers, behind which brokers take nothing. If it is
 /// certain that neither it nor any behind it is in the log, these get its numbers. If not, they keep theirs:
 /// the batch may be there after all. A broker that then refuses the oldest batch, sent alone, proves the gap,
-/// and all that is left gets the numbers of a new epoch.
+/// and all that is left gets the numbers of a new epoch. As in Kafka (KIP-360), that can duplicate a batch if the
+/// one before it has timed out and the partition has since forgotten both, as after compaction.
 struct SendWindow<Batch> {
     /// As many batches as a broker remembers.
     static var maxCount: Int { 5 }

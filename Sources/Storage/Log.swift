@@ -153,15 +153,17 @@ package final class Log {
         var recovery = LogRecovery(
             directory: directory, config: config, fileSystem: fileSystem, checkpoint: checkpoint,
             isClean: afterCleanShutdown, isNew: isNew, isSynced: isSynced)
+        var isRewritten = false
         do throws(LogError) {
             do throws(LogError) {
                 try abandoned?.rewriteKeptRecords(in: directory, fileSystem)
+                isRewritten = true
                 try recovery.run(closed: closed)
             } catch {
                 guard error.isUnreadable, !options.failsIfUnreadable else { throw error }
                 // S15: the unsynced records are given up only if they themselves are unreadable, and still are now.
                 do throws(LogError) {
-                    try abandoned?.rewriteKeptRecords(in: directory, fileSystem)
+                    if !isRewritten { try abandoned?.rewriteKeptRecords(in: directory, fileSystem) }
                 } catch {
                     guard error.isUnreadable else { throw error }
                     abandoned?.keepsUnsynced = false

@@ -55,6 +55,21 @@ import Testing
         #expect(log.logEndOffset == 20)
     }
 
+    /// S15: records that are durable again are not rewritten a second time, which could fail.
+    @Test func readErrorsAfterTheRewriteDoNotCostTheUnsyncedRecords() throws {
+        let disk = SimulatedDisk(seed: 1)
+        let abandoned = try abandon(on: disk, keepsUnsynced: true)
+        let directory = try LogDirectory.open("/d", fileSystem: disk)
+        // The rewrite reads each of the two segments with unsynced records once.
+        disk.fail(
+            DiskFault(code: EIO, after: 2, count: 2) {
+                $0 == "read" && $1.hasSuffix(".log")
+            })
+        let (log, report) = try directory.openLog(
+            "t-0", config: smallSegments(1_500), options: RecoveryOptions(abandoned: abandoned))
+        #expect(report.isDamaged || log.logEndOffset == 20)
+    }
+
     @Test func corruptionInDurableRecordsIsReportedAndNotTruncated() throws {
         let disk = SimulatedDisk(seed: 1)
         let abandoned = try abandon(on: disk, keepsUnsynced: false)

@@ -95,7 +95,7 @@ extension QuorumNode {
     func continueAwaitingRefetch() {
         guard case .corrupt(let corrupt) = phase else { return }
         // A leader contacts a silent voter at least once in each fetch timeout.
-        if !corrupt.hasPeers, now - corrupt.since >= options.fetchTimeout * 3 {
+        if !corrupt.hasPeers, now - corrupt.leftAt >= options.fetchTimeout * 3 {
             return giveUp(corrupt.error)
         }
         // The wait before a quarantine must fit between two openings, since a successful one restarts it.
