@@ -6,7 +6,7 @@ import math
 import sys
 from pathlib import Path
 
-from history import History
+from history import SESSION, History
 from machines import Machines
 from plan import FIRST_BROKER, MACHINES, OPERATOR
 from planted import FORGOTTEN
@@ -28,6 +28,7 @@ class Cluster:
         self.timers = plan.get("timers")
         self.history = History(forgets_producers=bool(self.timers) and self.timers["producer ids"] < 3600)
         self.history.undisturbed = lambda name: self.is_undisturbed(self.clients[name].machine, 1)
+        self.history.was_cut_off = lambda name: self.now < self.cut_off.get(self.clients[name].machine, -math.inf) + SESSION
         self.actions, self.action_count = [], 0
         # Called whenever the director has the turn, with the words of each line that clients have said.
         self.watch = lambda lines: None
@@ -48,6 +49,8 @@ class Cluster:
         self.unreachable = {}
         # By machine: until when it may stand still.
         self.disturbed = {}
+        # By machine: until when packets to it may be lost or late.
+        self.cut_off = {}
         # By node: until when it may lose what it has made durable.
         self.destroyed = {}
         self.environment = [f"MILLRACE_TEST_BROKEN_RULE={options.planted}"] if options.planted else []
@@ -286,7 +289,7 @@ class Cluster:
             ["PYTHONHASHSEED=0"])
 
     def start_member(self):
-        self.start_client(f"m{len(self.clients)}", "member", group="group", session=5)
+        self.start_client(f"m{len(self.clients)}", "member", group="group", session=SESSION)
 
     def start_clients(self):
         plan = self.plan

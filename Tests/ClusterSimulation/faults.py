@@ -149,6 +149,7 @@ class Faults:
             ways += [(node, other) for other in others if other != node]
         for way in ways:
             self.machines.cut(*way, **how)
+            self.cluster.cut_off[way[1]] = max(self.cluster.cut_off.get(way[1], 0), self.cluster.now + time)
         self.mend_after(time, lambda: [self.machines.mend(*way) for way in ways])
 
     def _unreachable(self, fault, node, time):

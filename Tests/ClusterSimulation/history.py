@@ -1,5 +1,8 @@
 """Judges what clients were told, by the rules of `Tests/INVARIANTS.md`; no server's opinion counts."""
 
+# The session timeout of group members, in seconds.
+SESSION = 5
+
 
 class History:
     """Everything that the clients of one run have said, and which rules that breaks."""
@@ -29,6 +32,9 @@ class History:
         # The values that transactions have copied; that workers were about to accept, and have accepted.
         self.effects, self.worked, self.accepted = set(), set(), set()
         self.undisturbed = lambda client: True
+        self.was_cut_off = lambda client: False
+        # By client and partition: when another member got the partition before this one had reported its loss.
+        self.displaced = {}
 
     def break_rule(self, rule, text):
         if len(self.violations) < 50:
@@ -41,6 +47,11 @@ class History:
         handler = getattr(self, "_" + word, None)
         if handler:
             handler(now, client, rest)
+        for (member, partition), since in list(self.displaced.items()):
+            if partition not in self.owned[member] or not self.undisturbed(member):
+                del self.displaced[member, partition]
+            elif now > since + SESSION:
+                self.break_rule("G1", f"{member} still has partition {partition} a session after another got it")
 
     # Producers
 
@@ -107,7 +118,13 @@ class History:
     def _assigned(self, now, client, rest):
         for partition in (int(part) for part in rest):
             for other, owned in self.owned.items():
-                if other != client and partition in owned and self.undisturbed(other):
+                if other == client or partition not in owned or not self.undisturbed(other):
+                    continue
+                # A member that gets no response stops delivering and closes its connection, which fences it at
+                # once. It reports the loss when it learns of that, or when its lease ends.
+                if self.was_cut_off(other):
+                    self.displaced.setdefault((other, partition), now)
+                else:
                     self.break_rule(
                         "G1", f"{client} got partition {partition}, which {other} still had")
             self.owned[client].add(partition)
@@ -129,6 +146,8 @@ class History:
 
     def _read_in_group(self, now, client, partition, offset):
         self.read_by_group.add((partition, offset))
+        if (client, partition) in self.displaced and self.undisturbed(client):
+            self.break_rule("G1", f"{client} read partition {partition} after another member had got it")
         start = self.started.pop((client, partition), None)
         if start is not None and offset < start:
             self.break_rule(
