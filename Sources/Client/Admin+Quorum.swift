@@ -100,7 +100,8 @@ extension Admin {
     ///
     /// - Parameter target: the voter that should lead; the one with most of the log if `nil`.
     /// - Returns: who leads then.
-    /// - Throws: `VOTER_NOT_FOUND`, `REQUEST_TIMED_OUT` if the target doesn't take over.
+    /// - Throws: `VOTER_NOT_FOUND`; `INVALID_REQUEST` if the target is down or lagging, and the leader stays;
+    ///   `REQUEST_TIMED_OUT` if the target doesn't take over.
     public func transferLeadership(
         to target: Int32? = nil, timeout: Duration? = nil
     ) async throws(MillraceError) -> QuorumLeader {
@@ -164,9 +165,13 @@ extension Admin {
 
 extension QuorumDescription {
     /// The voter that has most of the log after the leader; `nil` if the leader has heard from no other.
+    ///
+    /// In an idle quorum a dead voter has the whole log too, so the latest fetch breaks a tie.
     fileprivate var successor: Int32? {
-        voters.filter { $0.id != leaderID && $0.lag != nil }
-            .max { ($0.logEndOffset ?? -1, $1.id) < ($1.logEndOffset ?? -1, $0.id) }?.id
+        func rank(_ voter: QuorumReplicaDescription) -> (Int64, Int64, Int64) {
+            (voter.logEndOffset ?? -1, voter.lastFetchTimestamp ?? -1, -Int64(voter.id))
+        }
+        return voters.filter { $0.id != leaderID && $0.lag != nil }.max { rank($0) < rank($1) }?.id
     }
 
     init(_ answer: WireDescribeQuorumResponse) {

@@ -8,6 +8,17 @@ package struct VoterPlan: Hashable, Sendable {
     package var voters: VoterSet
 }
 
+/// Whether the leadership may be transferred to a voter.
+package enum SuccessorCheck: Hashable, Sendable {
+    case passed
+    /// The voter has not proved yet that it is live; the caller repeats the check.
+    case pending
+    /// The voter has not fetched for a fetch timeout.
+    case silent
+    /// The voter fetches, but has not caught up within a fetch timeout of the request.
+    case lagging
+}
+
 /// Checks an operator's request against the live quorum (R25, R26).
 ///
 /// A voter set is in force as soon as it is appended, and only a majority of that set can commit it or elect
@@ -70,6 +81,20 @@ extension RaftNode {
         return VoterPlan(
             steps: [.remove(id: known.id, directory: known.directory), .add(voter)],
             voters: replaced)
+    }
+
+    /// Checks that a voter has held the leader's whole log since a request for a transfer arrived (R25).
+    ///
+    /// What needs no such evidence passes, and is decided by the transfer itself: a node that is no voter, for example.
+    package func checkSuccessor(
+        _ id: NodeID, requestedAt: MonotonicTime, now: MonotonicTime
+    ) -> SuccessorCheck {
+        guard case .leader(let leading) = role, let voter = voterSet?[id],
+            !isLive(voter, leading, since: requestedAt, now)
+        else { return .passed }
+        let lastFetch = leading.voters[id]?.lastFetch ?? leading.since
+        if now > lastFetch + config.fetchTimeout { return .silent }
+        return now > requestedAt + config.fetchTimeout ? .lagging : .pending
     }
 
     /// The controllers that fetch from this leader with a voter's node id and another directory (R16), sorted.

@@ -192,6 +192,25 @@ import Testing
         }
     }
 
+    @Test("R25") func aTransferToADeadVoterIsRefused() async throws {
+        try await withCluster { cluster in
+            var members: [Member] = []
+            for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
+            let first = try await cluster.leader(of: members)
+            let dead = try #require(members.first { $0.id != first.id })
+            await dead.stop()
+            let live = members.filter { $0.id != dead.id }
+            // On a busy machine the voters may elect another leader at any moment.
+            try await eventually("a refusal by a leader that stays") {
+                let leader = try await cluster.leader(of: live)
+                let refusal = await code { _ = try await leader.transfer(to: dead.id) }
+                let stays = leader.witness.account.leading != nil
+                return refusal == .invalidRequest && stays ? true : nil
+            }
+            for member in live { await member.stop() }
+        }
+    }
+
     @Test("R25") func aRemovalThatLeavesNoLiveMajorityIsRefused() async throws {
         try await withCluster { cluster in
             var members: [Member] = []

@@ -120,4 +120,34 @@ struct VoterPlanTests {
         fetch(Replica.key(2), newDisk.key)
         #expect(plan(withoutDirectory(newDisk)).map(\.last) == .success(.add(newDisk)))
     }
+
+    @Test mutating func aVoterThatHasLostItsLogIsNoLongerCaughtUp() throws {
+        let rest = try Replica.set(1, 3)
+        fetch(Replica.key(3))
+        #expect(plan(removal(2)) == .success([removal(2)]))
+        replica.fetch(by: Replica.key(3), at: 0)
+        #expect(plan(removal(2)) == .failure(.noLiveMajority(of: rest, live: [1])))
+    }
+
+    private func check(successor id: NodeID) -> SuccessorCheck {
+        replica.node.checkSuccessor(id, requestedAt: requestedAt, now: replica.now)
+    }
+
+    @Test mutating func aSuccessorHasToFetchAfterTheRequest() {
+        #expect(check(successor: 3) == .pending)
+        fetch(Replica.key(3))
+        #expect(check(successor: 3) == .passed)
+        loseVoter3()
+        #expect(check(successor: 3) == .silent)
+    }
+
+    @Test mutating func aSuccessorThatDoesNotCatchUpIsLagging() {
+        for _ in 0..<3 {
+            #expect(check(successor: 3) == .pending)
+            replica.pass(.seconds(1))
+            fetch(Replica.key(2))
+            replica.fetch(by: Replica.key(3), at: 0)
+        }
+        #expect(check(successor: 3) == .lagging)
+    }
 }

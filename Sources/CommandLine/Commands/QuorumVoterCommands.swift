@@ -159,7 +159,9 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
 struct QuorumTransferCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer",
-        abstract: "Hand the leadership to another voter, for example before its machine is stopped."
+        abstract:
+            "Hand the leadership to another voter, for example before its machine is stopped.",
+        discussion: "A voter that is down or lagging is refused, and the current leader stays."
     )
 
     @Option(

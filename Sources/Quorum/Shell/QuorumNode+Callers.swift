@@ -80,14 +80,48 @@ extension QuorumNode {
 
     /// Hands the leadership to another voter, or to the best one.
     ///
+    /// A voter that is named is refused unless it proves to be live and caught up (R25).
     /// - Parameter completion: called once, on the event loop, with whoever leads then.
     package func transferLeadership(
         to successor: NodeID?, deadline: NIODeadline,
         completion: @escaping (Result<(leader: NodeID, epoch: LeaderEpoch), QuorumError>) -> Void
     ) {
+        transferLeadership(
+            to: successor, requestedAt: now, deadline: deadline, completion: completion)
+    }
+
+    private func transferLeadership(
+        to successor: NodeID?, requestedAt: MonotonicTime, deadline: NIODeadline,
+        completion: @escaping (Result<(leader: NodeID, epoch: LeaderEpoch), QuorumError>) -> Void
+    ) {
         eventLoop.preconditionInEventLoop()
         guard let running else { return completion(.failure(.stopped)) }
         guard let leading = running.leading else { return completion(.failure(notLeader)) }
+        if let successor {
+            func refuse(_ code: ErrorCode, _ reason: String) {
+                completion(
+                    .failure(
+                        .refused(
+                            code,
+                            "controller \(successor) \(reason), so controller \(options.local) remains "
+                                + "the leader; `millrace quorum replication` shows which voters are live "
+                                + "and caught up")))
+            }
+            switch running.raft.checkSuccessor(successor, requestedAt: requestedAt, now: now) {
+            case .passed: break
+            case .silent: return refuse(.invalidRequest, "is down or unreachable")
+            case .lagging: return refuse(.invalidRequest, "is behind in the metadata log")
+            case .pending where eventLoop.now + Self.changePause >= deadline:
+                return refuse(.requestTimedOut, "has not fetched the whole log in time")
+            case .pending:
+                eventLoop.assumeIsolated().scheduleTask(in: Self.changePause) {
+                    self.transferLeadership(
+                        to: successor, requestedAt: requestedAt, deadline: deadline,
+                        completion: completion)
+                }
+                return
+            }
+        }
         let token = newToken()
         let timeout = eventLoop.scheduleTask(deadline: deadline) {
             let waiting =
@@ -124,8 +158,9 @@ extension QuorumNode {
             failure = .refused(
                 .requestTimedOut, "another hand-over is under way; try again in a moment")
         case .behind(let records):
+            // Not retriable: the leader accepts no writes during each attempt.
             failure = .refused(
-                .requestTimedOut,
+                .invalidRequest,
                 "that controller is \(records) records behind and did not catch up in time; this "
                     + "one goes on leading")
         }

@@ -20,7 +20,7 @@ package struct VoterChangeOptions: Hashable, Sendable {
 /// Changing the voters, one at a time.
 extension QuorumNode {
     /// How long after a refusal that may pass the change is tried again.
-    private static let changePause = TimeAmount.milliseconds(50)
+    static let changePause = TimeAmount.milliseconds(50)
 
     /// An operator's request, from its arrival until it is answered.
     private struct VoterRequest {
