@@ -1,5 +1,6 @@
 internal import Essentials
 internal import NIOCore
+internal import Protocol
 internal import RPC
 internal import SwiftProtobuf
 
@@ -41,6 +42,8 @@ extension ClientCore {
 
     /// Calls any broker, then another one, until one answers or fails for good.
     ///
+    /// A controller among the bootstrap servers names the brokers for a method that only those have.
+    ///
     /// - Parameters:
     ///   - isRepeatable: whether a call whose outcome is unknown may be sent again.
     ///   - attemptTimeout: how long one broker may take before another one is asked.
@@ -60,7 +63,10 @@ extension ClientCore {
         while true {
             var last: MillraceError?
             var fallback: Answer?
-            for address in try await wait(for: { $0(.success(self.candidates())) }) {
+            var addresses: [BrokerAddress] = try await wait { $0(.success(self.candidates())) }
+            var known = Set(addresses)
+            while !addresses.isEmpty {
+                let address = addresses.removeFirst()
                 // A paused broker must not use up the time in which another one would answer.
                 let attempt =
                     isRepeatable ? min(deadline, now + .init(attemptTimeout)) : deadline
@@ -77,6 +83,16 @@ extension ClientCore {
                     eventLoop.execute { self.doubt(address) }
                     fallback = answer
                 case .failure(let error):
+                    if error.status == .unimplemented,
+                        let brokers = await brokers(ofController: address, timeout: attemptTimeout)
+                    {
+                        addresses += brokers.filter { known.insert($0).inserted }
+                        last =
+                            last
+                            ?? unreachable(
+                                Failure(status: .unavailable, "\(address) is a controller"))
+                        break
+                    }
                     let isUnknown = error.leavesOutcomeUnknown
                     let mayRepeat = isRepeatable || !isUnknown
                     guard FailureKind(error) != .permanent, mayRepeat else {
@@ -101,6 +117,19 @@ extension ClientCore {
             if now + .init(pause) >= deadline { throw reason }
             configuration.onRetry?(reason)
             try await Self.sleep(pause)
+        }
+    }
+
+    /// The active brokers that the node at `address` knows; `nil` unless it responds as a controller.
+    private func brokers(
+        ofController address: BrokerAddress, timeout: Duration
+    ) async -> [BrokerAddress]? {
+        let node = try? await callAddress(
+            address, "/millrace.v1.Admin/DescribeNode", WireDescribeNodeRequest(),
+            returning: WireDescribeNodeResponse.self, timeout: timeout)
+        guard let node, node.role == "controller" else { return nil }
+        return node.brokers.filter { !$0.fenced }.map {
+            BrokerAddress(host: $0.host, port: Int($0.port))
         }
     }
 

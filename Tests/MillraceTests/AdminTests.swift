@@ -112,6 +112,27 @@ internal import Testing
         }
     }
 
+    @Test func aControllerAsBootstrapServerLeadsToTheBrokers() async throws {
+        try await FakeCluster.with(brokers: 1) { cluster, client in
+            let broker = try #require(client.core.configuration.bootstrap.first)
+            try await FakeNode.with { node, admin in
+                node.answer("Admin/DescribeNode") {
+                    (_: WireDescribeNodeRequest) -> Result<WireDescribeNodeResponse, Failure> in
+                    var known = WireClusterNode()
+                    known.host = broker.host
+                    known.port = Int32(broker.port)
+                    var response = WireDescribeNodeResponse()
+                    response.role = "controller"
+                    response.brokers = [known]
+                    return .success(response)
+                }
+                _ = try await admin.listTopics()
+                let requests = cluster.state.withLock { $0.metadataRequests }
+                #expect(requests > 0)
+            }
+        }
+    }
+
     @Test func configChangesSayWhoseAndWhat() async throws {
         try await FakeNode.with { node, admin in
             node.answer("Admin/AlterConfigs") { (_: WireAlterConfigsRequest) in
@@ -204,7 +225,7 @@ private final class FakeNode: Sendable {
         for method in [
             "Quorum/AddVoter", "Quorum/RemoveVoter", "Quorum/TransferLeadership",
             "Quorum/DescribeQuorum", "Quorum/ShowMetadata", "Admin/AlterConfigs",
-            "Admin/DescribeFeatures",
+            "Admin/DescribeFeatures", "Admin/DescribeNode",
         ] {
             router.register("/millrace.v1." + method) { call in
                 node.handlers.withLock { $0[method] }?(call)
