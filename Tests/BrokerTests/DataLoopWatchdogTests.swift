@@ -30,4 +30,17 @@ import Testing
         while watchdog.problem != nil { try await Task.sleep(for: .milliseconds(1)) }
         try await group.shutdownGracefully()
     }
+
+    @Test(.timeLimit(.minutes(5))) func aStallIsAFindingBeforeTheBrokerIsFenced() async throws {
+        let watchdog = DataLoopWatchdog(timeout: .seconds(10))
+        // The watchdog is not this group's delegate, so it never sees a tick.
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let loop = group.next()
+        for isReported in [false, false, true] {
+            watchdog.check([loop], interval: .seconds(1))
+            #expect((watchdog.finding != nil) == isReported)
+        }
+        #expect(watchdog.problem == nil)
+        try await group.shutdownGracefully()
+    }
 }

@@ -9,7 +9,8 @@ struct ClusterHealthCommand: AsyncParsableCommand {
         abstract: "Say in one sentence how the cluster is, and what to do.",
         discussion: """
             "All is well" means that every node has responded and that nothing is stuck. Further problems \
-            follow the sentence, one per line. The exit code is 0 if there is nothing to do, else 1.
+            follow the sentence, one per line. The exit code is 0 if there is nothing to do, else 1. \
+            --bootstrap may name brokers, controllers or both.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -28,7 +29,6 @@ struct ClusterHealthCommand: AsyncParsableCommand {
             case .leaderless(let survey):
                 return HealthSummary(sentence: LostQuorum(survey: survey).summary, isGood: false)
             case .answered((let cluster, let quorum)):
-                let topics = try await admin.listTopics()
                 let down = cluster.nodes.filter { $0.role == .broker && $0.isFenced == true }
                 var facts = HealthSummary.Facts()
                 facts.controllers = cluster.nodes.count { $0.role == .controller }
@@ -36,6 +36,9 @@ struct ClusterHealthCommand: AsyncParsableCommand {
                 facts.brokers = cluster.nodes.count { $0.role == .broker }
                 facts.fencedBrokers = down.map(\.id)
                 facts.fencedHaveReplicas = down.contains { $0.replicas ?? 0 > 0 }
+                facts.hasActiveBroker = down.count < facts.brokers
+                // Only brokers list topics.
+                let topics = facts.hasActiveBroker ? try await admin.listTopics() : []
                 facts.partitions = topics.reduce(0) { $0 + $1.partitions.count }
                 facts.troubled = try await admin.troubledPartitions(of: topics).map {
                     HealthSummary.Trouble(
@@ -44,7 +47,7 @@ struct ClusterHealthCommand: AsyncParsableCommand {
                 }
                 facts.problems = try await Self.problems(
                     of: cluster.nodes, except: facts.fencedBrokers + facts.silentVoters, admin)
-                return HealthSummary(facts)
+                return HealthSummary(facts, listsProblems: true)
             }
         }
         let others = health.problems.filter { !health.sentence.contains($0) }
@@ -64,8 +67,9 @@ struct ClusterHealthCommand: AsyncParsableCommand {
         of nodes: [Millrace.NodeDescription], except down: [Int32], _ admin: Admin
     ) async throws -> [String] {
         let reports = try await admin.surveyNodes().reports
+        // A broker with a stalled event loop reaches no other node, which would put the blame on those.
         let witness = reports.filter { $0.role == .broker && !down.contains($0.id) }
-            .min { $0.id < $1.id }
+            .min { ($0.problems.count, $0.id) < ($1.problems.count, $1.id) }
         var relayed: [Int32: [String]]?
         if let witness { relayed = try? await admin.problemsOfNodes(reachedBy: witness.address) }
         return nodes.flatMap { node -> [String] in

@@ -77,7 +77,7 @@ final class BrokerChecks: @unchecked Sendable {
     private var currentProblems: [String] {
         let (now, image) = (SystemClock.now, metadata.current)
         var problems = prober.problems(now: now)
-        if let stall = watchdog.problem { problems.append(stall) }
+        if let stall = watchdog.finding { problems.append(stall) }
         for (broker, partitions) in copies.stalled(now: now) {
             problems.append(
                 "the reassignment of \(image.names(of: partitions)) is stuck: the copies on broker "

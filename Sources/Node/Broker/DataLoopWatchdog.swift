@@ -14,6 +14,8 @@ final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
     private let isAnyOverdue = Atomic(false)
     private let timeout: Duration
 
+    private static let reportedStall = Duration.seconds(2)
+
     init(timeout: Duration) {
         self.timeout = timeout
     }
@@ -27,6 +29,16 @@ final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
         guard count > 0 else { return nil }
         return "no progress on \(counted(count, "data event loop")) for \(timeout.milliseconds) ms "
             + "(broker.stall.timeout.ms), so this broker is fenced; check its disks, and restart it"
+    }
+
+    /// Like `problem`, but also for a stall that is still too short for fencing: requests time out long before that.
+    var finding: String? {
+        if let problem { return problem }
+        let longest = overdue.withLock { $0.values.max() } ?? .zero
+        guard longest >= Self.reportedStall else { return nil }
+        return
+            "a data event loop has made no progress for \(longest.milliseconds) ms, so its connections "
+            + "and partitions are not served; check this broker's disks and CPU, and restart it if this lasts"
     }
 
     /// Asks each loop for a tick; called every `interval`.

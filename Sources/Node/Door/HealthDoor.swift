@@ -1,6 +1,7 @@
 internal import Essentials
 internal import HashTreeCollections
 internal import Metadata
+internal import NIOCore
 internal import Protocol
 internal import RPC
 
@@ -75,10 +76,7 @@ struct HealthDoor: Sendable {
             + own.brokers.filter { $0.id != own.id }.map { ($0.id, $0.host, $0.port) }
         return await withTaskGroup(of: WireDescribeNodeResponse?.self) { group in
             for (id, host, port) in others {
-                group.addTask {
-                    try? await peers.client(for: NodeID(id), host: host, port: Int(port)).call(
-                        NodeDoor.path, WireDescribeNodeRequest(), timeout: Self.patience)
-                }
+                group.addTask { await describeNode(NodeID(id), host: host, port: Int(port)) }
             }
             var reports = [own.id: own]
             for await report in group {
@@ -86,6 +84,25 @@ struct HealthDoor: Sendable {
             }
             return reports
         }
+    }
+
+    /// Returns `nil` if the node does not respond in time.
+    ///
+    /// The request's own timeout runs on its connection's event loop, which may be stalled; the control loop bounds it.
+    private func describeNode(_ id: NodeID, host: String, port: Int) async
+        -> WireDescribeNodeResponse?
+    {
+        let control = node.replicas.controlLoop
+        let promise = control.makePromise(of: WireDescribeNodeResponse.self)
+        let timeout = control.scheduleTask(in: .nanoseconds(Self.patience.nanoseconds)) {
+            promise.fail(Failure(.requestTimedOut, "node \(id) has not responded"))
+        }
+        defer { timeout.cancel() }
+        promise.completeWithTask {
+            try await peers.client(for: id, host: host, port: port).call(
+                NodeDoor.path, WireDescribeNodeRequest(), timeout: Self.patience)
+        }
+        return try? await promise.futureResult.get()
     }
 
     private func summarize(

@@ -11,6 +11,7 @@ package struct HealthSummary: Sendable, Equatable {
         /// The brokers that are fenced, by their ids, and whether any of them has replicas.
         package var fencedBrokers: [Int32] = []
         package var fencedHaveReplicas = false
+        package var hasActiveBroker = true
         package var partitions = 0
         /// The partitions with fewer in-sync replicas than they should have.
         package var troubled: [Trouble] = []
@@ -46,7 +47,8 @@ package struct HealthSummary: Sendable, Equatable {
         self.isGood = isGood
     }
 
-    package init(_ facts: Facts) {
+    /// - Parameter listsProblems: whether the caller shows `problems` too, so that the sentence need not refer to them.
+    package init(_ facts: Facts, listsProblems: Bool = false) {
         let notes = facts.problems.filter { $0.contains(": note: ") }
         let problems = facts.problems.filter { !$0.contains(": note: ") }
         let note = notes.first.map { ". \($0)" } ?? ""
@@ -74,6 +76,10 @@ package struct HealthSummary: Sendable, Equatable {
         }) {
             // The node runs, with a new disk or a stalled event loop, so starting it is the wrong advice.
             self.init(sentence: cause, isGood: false)
+        } else if !facts.hasActiveBroker {
+            self.init(
+                sentence: "No broker is active, so nothing can be read or written: "
+                    + (start ?? "start one with `millrace broker`"), isGood: false)
         } else if !silentVoters.isEmpty {
             self.init(
                 sentence:
@@ -92,7 +98,7 @@ package struct HealthSummary: Sendable, Equatable {
         } else if let problem = problems.first {
             self.init(
                 sentence: problem
-                    + (problems.count > 1
+                    + (problems.count > 1 && !listsProblems
                         ? " (and \(problems.count - 1) more: `millrace cluster health` lists them)"
                         : ""),
                 isGood: false)
