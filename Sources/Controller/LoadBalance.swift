@@ -274,7 +274,12 @@ extension ControllerState {
 
     /// What is done about the balance now, or why nothing is.
     package func balanceSentence(now: MonotonicTime) -> String {
-        obstacle(now: now) ?? balance.finding
+        let sentence = obstacle(now: now) ?? balance.finding
+        let pinned = image.topics.values.reduce(0) { $0 + $1.partitions.count(where: \.isPinned) }
+        guard pinned > 0 else { return sentence }
+        return
+            "\(sentence) \(pinned) partition\(pinned == 1 ? " is" : "s are") pinned, and will not move "
+            + "before `millrace partition reassign --release`."
     }
 
     /// Why nothing may be begun now, as a sentence; `nil` if it may.

@@ -267,6 +267,7 @@ import Testing
         }
         try cluster.failOver()
         #expect(try begin(try wait(.seconds(21))).isEmpty)
+        #expect(sentence.contains("12 partitions are pinned"))
         #expect(try reassign(5, to: [4], .release) == .invalidRequest)
         #expect(try reassign(5, to: [], .release) == nil)
         #expect(try begin(try wait(.seconds(1))).map(\.partition) == [5])

@@ -37,6 +37,7 @@ struct QuorumStatusCommand: AsyncParsableCommand {
     }
 
     private func show(_ quorum: QuorumDescription) {
+        let voterIDs = quorum.voters.map(\.id)
         printResult(
             output.output, json: quorum.json,
             text: [
@@ -48,8 +49,12 @@ struct QuorumStatusCommand: AsyncParsableCommand {
                 "Snapshot:         \(quorum.snapshot.map(\.text) ?? "none")",
                 "Max voter lag:    \(maxLag(of: quorum))",
                 "Voters:           \(quorum.voters.voterText)",
-                "Observers:        \(list(quorum.observers))",
-            ])
+                "Observers:        \(list(quorum.observers.filter { !voterIDs.contains($0.id) }))",
+            ]
+                + quorum.newDirectories.map {
+                    "Controller \($0.id) runs with the new directory \($0.directoryID ?? "-"), which does not "
+                        + "vote; replace the old one with `millrace quorum add-voter`"
+                })
     }
 
     private func maxLag(of quorum: QuorumDescription) -> String {
@@ -66,10 +71,22 @@ struct QuorumStatusCommand: AsyncParsableCommand {
 
 extension QuorumDescription {
     /// The voters that the leader has not heard from for a while, or at all.
-    var silentVoters: [QuorumReplicaDescription] {
+    var silentVoters: [QuorumReplicaDescription] { voters.filter(isSilent) }
+
+    /// The observers that fetch with a voter's node id and another directory, as after the loss of a disk.
+    fileprivate var newDirectories: [QuorumReplicaDescription] {
+        observers.filter { observer in
+            !isSilent(observer)
+                && voters.contains {
+                    $0.id == observer.id && $0.directoryID != observer.directoryID
+                }
+        }
+    }
+
+    private func isSilent(_ replica: QuorumReplicaDescription) -> Bool {
         // Ages are measured by the leader's clock: the leader's own entry has the time of this answer.
         let now = voters.compactMap(\.lastFetchTimestamp).max() ?? 0
-        return voters.filter { now - ($0.lastFetchTimestamp ?? .min / 2) > 2_500 }
+        return now - (replica.lastFetchTimestamp ?? .min / 2) > 2_500
     }
 
     var json: JSONValue {
