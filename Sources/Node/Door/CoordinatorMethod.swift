@@ -18,13 +18,17 @@ struct CoordinatorMethod<
     let here:
         @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>) throws(Failure) ->
             Void
+    /// How long a request asks to wait for something to happen; that does not count as time that it took.
+    var maxWait: @Sendable (Request) -> Duration = { _ in .zero }
 
     /// Longer than a coordinator lets anybody wait.
     private static var patience: Duration { .seconds(70) }
 
     func register(in router: inout Router) {
         router.serve(path, maxRequestBytes: Router.partitionList) { call throws(Failure) in
-            self(try call.decode(Request.self), call.answering { $0 })
+            let request = try call.decode(Request.self)
+            call.idleTime = maxWait(request)
+            self(request, call.answering { $0 })
         }
     }
 

@@ -33,6 +33,8 @@ struct QueuesDoor: Sendable {
     var image: MetadataImage { coordinators.metadata.current }
 
     func register(in router: inout Router) {
+        var acquire = self.acquire
+        acquire.maxWait = { Self.maxWait(of: $0) }
         acquire.register(in: &router)
         acknowledge.register(in: &router)
         configure.register(in: &router)
@@ -101,6 +103,10 @@ struct QueuesDoor: Sendable {
 
     // MARK: Workers
 
+    private static func maxWait(of request: WireAcquireRequest) -> Duration {
+        .milliseconds(request.hasMaxWaitMs ? min(max(0, request.maxWaitMs), 60_000) : 5_000)
+    }
+
     var acquire: Method<WireAcquireRequest, WireAcquireResponse> {
         method("Acquire", needs: { ($0.group, .read, $0.topics + $0.partitions.map(\.topic)) }) {
             request, queues, call throws(Failure) in
@@ -122,8 +128,7 @@ struct QueuesDoor: Sendable {
             guard !wanted.isEmpty else { throw Failure(.invalidRequest, "name at least one topic") }
             var acquisition = Acquisition(worker: request.worker, partitions: wanted.sorted())
             acquisition.maxRecords = Int(request.maxRecords)
-            acquisition.maxWait = .milliseconds(
-                request.hasMaxWaitMs ? min(max(0, request.maxWaitMs), 60_000) : 5_000)
+            acquisition.maxWait = Self.maxWait(of: request)
             acquisition.startsAtEnd = request.start == .latest
             try queues.acquire(
                 acquisition, in: request.group,
