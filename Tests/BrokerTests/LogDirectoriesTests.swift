@@ -259,6 +259,35 @@ import Testing
         }
     }
 
+    @Test("A move to a full directory is refused")
+    func moveToFullDirectory() async throws {
+        let disk = FaultyDisk()
+        try await withCluster(disk) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            _ = try await cluster.produce(["x"], to: "t", at: 1)
+            let source = try await directory(0, in: cluster)
+            let manager = try cluster.manager(1)
+            let target = try #require(manager.disks.disks.first { $0.directory.path != source })
+            disk.setSpace(FileSystemSpace(free: 0, total: 1 << 30), at: target.directory.path)
+            try await cluster.eventually("the directory is full") {
+                target.checkRoom()
+                return target.isFull
+            }
+            let service = LogDirsService(
+                local: 1, metadata: BrokerMetadata(logger: Logger(label: "test")), replicas: manager
+            )
+            let move = LogDirsService.Move(
+                partition: PartitionName(topic: "t", partition: 0), directory: target.directory.path
+            )
+            let refusal = #expect(throws: Failure.self) {
+                try service.begin(move, bytesPerSecond: 0)
+            }
+            #expect(refusal?.code == .kafkaStorageError)
+            #expect(refusal?.message.contains("is full") == true)
+            #expect(manager.moves.all.isEmpty)
+        }
+    }
+
     @Test("A report is kept until a controller answers; the broker is not ready before")
     func reportsAreKept() async throws {
         let group = MultiThreadedEventLoopGroup.singleton

@@ -80,6 +80,32 @@ struct ReplicaPurgeTests {
             .batch(producerID: 7, producerEpoch: epoch, timestamp: 1_700_000_000_000)
     }
 
+    @Test func aTransactionThatStaysOpenIsReportedAsAStuckLastStableOffset() async throws {
+        try await ReplicaCluster.run(brokers: [1]) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            _ = try await cluster.produce(["before"], to: "t", at: 1)
+            func findings(after time: Duration) async throws -> [String] {
+                let samples = try await onReplica(at: 1, of: cluster) { replica, _ in
+                    replica.stallSamples(transactionTimeout: .seconds(60))
+                }
+                var detector = StallDetector()
+                _ = detector.update(samples, now: .zero)
+                return detector.update(samples, now: .zero + time)
+            }
+            try await append(record("order", "open", epoch: 0), to: cluster)
+            let early = try await findings(after: .seconds(60))
+            #expect(early.isEmpty)
+            let late = try await findings(after: .seconds(70))
+            #expect(late.count == 1)
+            #expect(
+                late.first?.hasPrefix("the last stable offset of t-0 has been stuck at offset 1")
+                    == true)
+            try await append(marker(.abort, epoch: 1), to: cluster)
+            let ended = try await findings(after: .seconds(70))
+            #expect(ended.isEmpty)
+        }
+    }
+
     /// The keys of all records in a log.
     private func keys(at broker: NodeID, of cluster: ReplicaCluster) async throws -> Set<String> {
         try await onReplica(at: broker, of: cluster) { _, log in

@@ -1,4 +1,5 @@
 import Essentials
+import Foundation
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -27,6 +28,30 @@ import Testing
             ])
         #expect(update(at: 25, nil) == [])
         #expect(update(at: 30, 6) == [])
+    }
+
+    @Test func aCleanerRoundThatDoesNotEndIsReported() async throws {
+        try await ReplicaCluster.run(
+            brokers: [1], configure: { $0.cleaner.backoff = .milliseconds(20) }
+        ) { cluster in
+            let manager = try cluster.manager(1)
+            let loop = try #require(manager.shards.first).eventLoop
+            let start = SystemClock.now
+            let release = DispatchSemaphore(value: 0)
+            defer { release.signal() }
+            // Each round begins by asking all shards for their logs.
+            loop.execute { release.wait() }
+            try await cluster.eventually("the stall is reported") {
+                manager.cleaner.problems(now: SystemClock.now + .seconds(60)).contains {
+                    $0.hasPrefix("the log cleaner has made no progress")
+                }
+            }
+            #expect(manager.cleaner.problems(now: start).isEmpty)
+            release.signal()
+            try await cluster.eventually("the finding is gone") {
+                manager.cleaner.problems(now: SystemClock.now + .seconds(60)).isEmpty
+            }
+        }
     }
 
     /// Tasks that never end by themselves, each step longer than any pause.

@@ -99,6 +99,34 @@ import Testing
         #expect(test.ready == [1, 2, 3])
     }
 
+    @Test mutating func aLeaderGivesWayOnlyToABrokerThatIsAsReadyAndNeverToAFailingOne() throws {
+        try restart(3)
+        try restart(2)
+        let topic = try #require(test.cluster.image.topic(named: "t"))
+        let state = try test.cluster.partition("t")
+        func givesWayToBroker3(_ leader: NodeID, _ readiness: BrokerReadiness) -> Bool {
+            var state = state
+            state.leader = leader
+            var update = PartitionUpdate(
+                id: TopicPartition(topic: topic.id, partition: 0), state: state,
+                minInSyncReplicas: 2)
+            update.prefersFirstReplica = true
+            return update.change(readiness: readiness, isActive: { _ in true })?.election
+                == .preferred
+        }
+        let unproven = test.cluster.state.readiness
+        #expect(unproven.rank(of: 1) == .ready)
+        #expect(unproven.rank(of: 2) == .unproven && unproven.rank(of: 3) == .unproven)
+        #expect(!givesWayToBroker3(1, unproven))
+        #expect(givesWayToBroker3(2, unproven))
+
+        test.isCut = { $1 != 1 }
+        try test.run(for: .seconds(1))
+        let failing = test.cluster.state.readiness
+        #expect(failing.rank(of: 2) == .failing && failing.rank(of: 3) == .failing)
+        #expect(!givesWayToBroker3(2, failing))
+    }
+
     @Test mutating func aFailoverPrefersAReadyReplicaAndFallsBackToAnyOther() throws {
         try restart(2)
         test.kill(3)

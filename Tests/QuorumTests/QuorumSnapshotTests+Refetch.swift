@@ -125,4 +125,22 @@ extension QuorumSnapshotTests {
             for member in members { await member.stop() }
         }
     }
+
+    @Test func aLeaderThatTheQuorumNeedsOffersASnapshotPastItsCorruptLog() async throws {
+        try await withCluster(1) { cluster in
+            var members = try await startAll(cluster, [1])
+            let writer = try await cluster.leader(of: members)
+            for record in ["first", "second"] { _ = try await writer.propose([record]) }
+            // After a restart the records are served from the disk, and not from memory.
+            await writer.stop()
+            members = try await startAll(cluster, [1])
+            try await has(["first", "second"], members)
+            try flip("first", in: firstSegment, of: 1, cluster)
+            members += try await startAll(cluster, [101])
+            try await has(["first", "second"], members)
+            #expect(try !snapshots(cluster, 1).isEmpty)
+            #expect(!isQuarantined(1, cluster))
+            for member in members { await member.stop() }
+        }
+    }
 }

@@ -71,9 +71,9 @@ final class LogCleaner: @unchecked Sendable {
     private static let maxStall = Duration.seconds(60)
 
     /// What keeps logs from being compacted, each in a sentence with the next step.
-    var problems: [String] {
+    func problems(now: MonotonicTime) -> [String] {
         state.withLock { state in
-            let idle = SystemClock.now - state.progressedAt
+            let idle = now - state.progressedAt
             let stall =
                 "the log cleaner has made no progress for \(idle.components.seconds) s; check the disks in "
                 + "`millrace cluster`, and restart this broker if they are sound"

@@ -1,3 +1,4 @@
+import Essentials
 import Synchronization
 
 extension ReplicaManager {
@@ -6,7 +7,9 @@ extension ReplicaManager {
 
     /// What makes no progress on this broker, each in a sentence with the next step; on any thread.
     var stalls: [String] {
-        let all = shards.flatMap { $0.stalls.withLock { $0 } }.sorted() + cleaner.problems
+        let all =
+            shards.flatMap { $0.stalls.withLock { $0 } }.sorted()
+            + cleaner.problems(now: SystemClock.now)
         guard all.count > Self.maxStallFindings else { return all }
         return all.prefix(Self.maxStallFindings) + [
             "\(all.count - Self.maxStallFindings) more stalls are not listed; resolve these first"
