@@ -44,10 +44,9 @@ final class LogCleaner: @unchecked Sendable {
         var status = CleanerStatus()
         /// A round is under way.
         var isBusy = false
-        /// When logs that could not be compacted may be tried again.
-        var retryAt: [TopicPartition: MonotonicTime] = [:]
-        /// The findings about logs whose last compaction failed.
-        var failures: [TopicPartition: String] = [:]
+        /// The logs whose last compaction failed: the finding, and when and after which delay it is retried.
+        var failures: [TopicPartition: (finding: String, retryAt: MonotonicTime, delay: Duration)] =
+            [:]
         /// When the round began, or last read or wrote anything.
         var progressedAt = MonotonicTime.zero
     }
@@ -77,7 +76,7 @@ final class LogCleaner: @unchecked Sendable {
             let stall =
                 "the log cleaner has made no progress for \(idle.components.seconds) s; check the disks in "
                 + "`millrace cluster`, and restart this broker if they are sound"
-            return state.failures.values.sorted()
+            return state.failures.values.map(\.finding).sorted()
                 + (state.isBusy && idle >= Self.maxStall ? [stall] : [])
         }
     }
@@ -163,10 +162,7 @@ final class LogCleaner: @unchecked Sendable {
         _ candidates: [CompactionCandidate], wallClock: Int64
     ) -> [CompactionCandidate] {
         let now = SystemClock.now
-        let waiting = state.withLock { state in
-            state.retryAt = state.retryAt.filter { $0.value > now }
-            return state.retryAt
-        }
+        let waiting = state.withLock { $0.failures.filter { $0.value.retryAt > now } }
         let present = Set(candidates.map(\.replica.id))
         var due: [(candidate: CompactionCandidate, need: CompactionNeed)] = []
         var needs: [TopicPartition: CompactionNeed] = [:]
@@ -263,14 +259,17 @@ final class LogCleaner: @unchecked Sendable {
             return
         }
         state.withLock { state in
-            state.retryAt[replica.id] = SystemClock.now + .seconds(300)
+            // A disk that was full for a moment should not stop compaction for minutes.
+            let delay = min(
+                state.failures[replica.id].map { $0.delay * 2 } ?? .seconds(10), .seconds(300))
             state.status.failedRuns += 1
-            state.failures[replica.id] =
-                "\(replica.name) cannot be compacted, and grows: \(error); this is retried every five minutes, "
-                + "and `millrace log verify` checks the files of a stopped broker"
+            let finding =
+                "\(replica.name) cannot be compacted, and grows: \(error); this is retried at least every five "
+                + "minutes, and `millrace log verify` checks the files of a stopped broker"
+            state.failures[replica.id] = (finding, SystemClock.now + delay, delay)
         }
         logger.error(
-            "can't compact a log, trying again in five minutes",
+            "can't compact a log; retrying",
             metadata: ["partition": "\(replica.name)", "error": "\(error)"])
     }
 
