@@ -66,6 +66,18 @@ struct VoterForceOptions: ParsableArguments {
             then has no leader until enough of the remaining voters are back.
             """)
     var force = false
+
+    /// Runs a change of the voters, and explains why a forced one may get no response.
+    func explainingTimeout<Value>(_ change: () async throws -> Value) async throws -> Value {
+        do {
+            return try await change()
+        } catch let error as MillraceError where force && error.isRetriable {
+            throw CommandFailure(
+                "the change is not confirmed (\(error.message)). If it was written, it stays uncommitted until a "
+                    + "majority of the new voters is back, and the next leader may discard it; check with "
+                    + "`millrace quorum status`")
+        }
+    }
 }
 
 /// `millrace quorum add-voter`: makes a controller that follows the quorum a voter.
@@ -103,9 +115,11 @@ struct QuorumAddVoterCommand: AsyncParsableCommand {
         let voter = try VoterArgument.withAddress(voter)
         guard let address = voter.address else { return }
         let voters = try await client.withClient { client in
-            try await Admin(client: client).addVoter(
-                voter.id, at: address, directoryID: voter.directoryID, force: safety.force,
-                validateOnly: trial.dryRun, timeout: patience.duration)
+            try await safety.explainingTimeout {
+                try await Admin(client: client).addVoter(
+                    voter.id, at: address, directoryID: voter.directoryID, force: safety.force,
+                    validateOnly: trial.dryRun, timeout: patience.duration)
+            }
         }
         let outcome = trial.dryRun ? "would be a voter" : "is a voter now"
         printResult(
@@ -144,9 +158,11 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
     func run() async throws {
         let voter = try VoterArgument.withoutAddress(voter)
         let voters = try await client.withClient { client in
-            try await Admin(client: client).removeVoter(
-                voter.id, directoryID: voter.directoryID, force: safety.force,
-                validateOnly: trial.dryRun, timeout: patience.duration)
+            try await safety.explainingTimeout {
+                try await Admin(client: client).removeVoter(
+                    voter.id, directoryID: voter.directoryID, force: safety.force,
+                    validateOnly: trial.dryRun, timeout: patience.duration)
+            }
         }
         let outcome = trial.dryRun ? "would no longer be a voter" : "is no longer a voter"
         printResult(

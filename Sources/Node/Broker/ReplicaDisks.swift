@@ -275,7 +275,7 @@ final class ReplicaDisks: Sendable {
     ) throws(LogError) -> (log: Log, disk: ReplicaDisk, report: RecoveryReport?) {
         if !identity.isFromFile {
             logger.warning(
-                "the file that says whose log this is was damaged, and is written again",
+                "partition.metadata is corrupt or unreadable; rewriting it from the directory's checkpoint",
                 metadata: ["path": "\(disk.directory.path)/\(folder.name)"])
             try disk.directory.repairMetadata(of: folder.name)
         }

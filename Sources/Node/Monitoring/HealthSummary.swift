@@ -55,7 +55,14 @@ package struct HealthSummary: Sendable, Equatable {
         let (down, silentVoters, troubled) = (
             facts.fencedBrokers, facts.silentVoters, facts.troubled
         )
-        let start = down.isEmpty ? nil : "start \(Self.names("broker", down))"
+        // Such a node runs, with a new disk or a stalled event loop, so starting it is the wrong advice.
+        let brokerCause = problems.first { problem in
+            down.contains { problem.contains("broker \($0) is fenced ") }
+        }
+        let voterCause = problems.first { problem in
+            silentVoters.contains { problem.contains("controller \($0) runs ") }
+        }
+        let start = brokerCause ?? (down.isEmpty ? nil : "start \(Self.names("broker", down))")
         let offline = troubled.filter(\.isOffline)
         let refusing = troubled.filter(\.isUnderMinISR)
         if !offline.isEmpty {
@@ -70,11 +77,7 @@ package struct HealthSummary: Sendable, Equatable {
                     + (start
                         ?? "wait until they have caught up; if that doesn't happen, see the brokers' logs"),
                 isGood: false)
-        } else if let cause = problems.first(where: { problem in
-            silentVoters.contains { problem.contains("controller \($0) runs ") }
-                || down.contains { problem.contains("broker \($0) is fenced ") }
-        }) {
-            // The node runs, with a new disk or a stalled event loop, so starting it is the wrong advice.
+        } else if let cause = voterCause ?? brokerCause {
             self.init(sentence: cause, isGood: false)
         } else if !facts.hasActiveBroker {
             self.init(
