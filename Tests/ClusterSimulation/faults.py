@@ -138,6 +138,9 @@ class Faults:
     # The network
 
     def _cut(self, fault, node, time, **how):
+        def note(machine, until):
+            self.cluster.cut_off[machine] = max(self.cluster.cut_off.get(machine, 0), until)
+
         groups = {"controllers": self.cluster.controllers, "brokers": self.cluster.brokers}
         others = groups.get(fault["other"], [fault["other"]])
         if "all" in fault["way"]:
@@ -149,7 +152,9 @@ class Faults:
             ways += [(node, other) for other in others if other != node]
         for way in ways:
             self.machines.cut(*way, **how)
-            self.cluster.cut_off[way[1]] = max(self.cluster.cut_off.get(way[1], 0), self.cluster.now + time)
+            # Nobody sees a wholly isolated machine close a connection before the cut ends.
+            is_isolated = fault["way"] == "all" and way[1] == node and not how
+            self.cluster.later(time if is_isolated else 0, partial(note, way[1], self.cluster.now + time))
         self.mend_after(time, lambda: [self.machines.mend(*way) for way in ways])
 
     def _unreachable(self, fault, node, time):

@@ -1,9 +1,11 @@
 """Holds `millrace cluster health` against what the director knows."""
 
 import math
+import re
 
 # How long something must have been wrong before the command starts, and the time between two commands.
 GRACE, INTERVAL = 3, 4
+STRAYS = r"broker \d+: \d+ logs are set aside; `millrace topic restore` shows them and brings them back"
 
 
 class Health:
@@ -47,5 +49,9 @@ class Health:
 
     def false_alarm(self):
         """H2: once everything has healed, the command says so."""
-        if "All is well" not in (text := self.ask()):
+        text = self.ask()
+        # A failed sync can destroy the file that names a log's topic. Only an operator deletes such a stray.
+        if any(it["kind"] == "failed sync" for it in self.cluster.plan["faults"]) and re.fullmatch(STRAYS, text):
+            return None
+        if "All is well" not in text:
             return f"health still says: {text}"
