@@ -253,7 +253,7 @@ let package = Package(
             dependencies: [
                 "Node", "Controller", "Metadata", "Replication", "Groups", "Configuration", "Raft",
                 "Quorum", "RPC", "Port", "Protocol", "KafkaWire", "Records", "Storage",
-                "Coordination", "Transactions", "Essentials", "TestSupport", nioCore,
+                "Coordination", "Transactions", "Essentials", "TestSupport", "Access", nioCore,
                 nioPosix, nioEmbedded, protobuf, logging, hashTrees,
             ], swiftSettings: settings),
         .testTarget(

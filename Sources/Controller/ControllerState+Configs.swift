@@ -66,9 +66,9 @@ extension ControllerState {
             if case .config(let change) = record { change.name == name } else { false }
         }
         guard changesMinimum else { return }
-        var blocked: [String] = []
+        var blocked = 0
         for topic in image.topics.values {
-            for (index, state) in topic.partitions.enumerated() {
+            for state in topic.partitions {
                 let replicas = state.settledReplicas.count
                 guard state.isr.count < replicas,
                     state.isr.count
@@ -76,15 +76,15 @@ extension ControllerState {
                     state.isr.count
                         < result.image.minInSyncReplicas(topic: topic.name, replicas: replicas)
                 else { continue }
-                blocked.append("\(topic.name)-\(index)")
+                blocked += 1
             }
         }
-        guard !blocked.isEmpty else { return }
-        let shown = blocked.sorted().prefix(3).joined(separator: ", ")
+        guard blocked > 0 else { return }
+        // X8: whoever may alter the cluster's configs need not be allowed to describe these topics.
         throw Failure(
             .invalidConfig,
-            "these partitions would have fewer in-sync replicas than \(name), and reject acks=all writes: "
-                + "\(shown)\(blocked.count > 3 ? " and \(blocked.count - 3) more" : ""). Bring back the "
+            "\(blocked) \(blocked == 1 ? "partition" : "partitions") would have fewer in-sync replicas than "
+                + "\(name), and reject acks=all writes. Bring back the "
                 + "replicas that `millrace topic list --under-replicated` shows; --force skips this check"
         )
     }

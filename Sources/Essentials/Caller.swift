@@ -1,7 +1,7 @@
 /// Who sent a request, and over which connection.
 ///
 /// This is what access rules, quotas and logs need to know of a client, whatever protocol it speaks.
-package struct Caller: Sendable, Hashable {
+package struct Caller: Sendable {
     /// By what a caller has shown who it is.
     package enum Proof: Sendable, Hashable {
         case unproved
@@ -26,6 +26,8 @@ package struct Caller: Sendable, Hashable {
     ///
     /// Limits and memory budgets are counted by it.
     package var connection: ObjectIdentifier
+    /// What the request in progress depends on; `nil` outside a request, and if nothing can be revoked.
+    package var grants: (any RevocableGrants)?
 
     package init(
         principal: Principal = .anonymous, address: String, clientID: String? = nil,
@@ -40,6 +42,14 @@ package struct Caller: Sendable, Hashable {
 
     /// Whether it is a node of this cluster, which may do everything.
     package var isNode: Bool { if case .node = proof { true } else { false } }
+
+    /// Whether it has authenticated with a credential that can expire or be replaced.
+    package var hasRevocableCredential: Bool {
+        switch proof {
+        case .password, .token: true
+        case .unproved, .certificate, .node: false
+        }
+    }
 
     /// The IP address alone; one of IPv4 is written as such also if it has come to a socket of IPv6.
     package var host: String {

@@ -24,6 +24,15 @@ extension GroupCoordinator {
         throw .staleEpoch(epoch, of: id, now: member.epoch)
     }
 
+    /// Returns the subscription that the member has once the coordinator has accepted `heartbeat`.
+    package func subscription(after heartbeat: MemberHeartbeat) -> Subscription {
+        let holder = heartbeat.instance.flatMap { consumers[heartbeat.group]?.instances[$0] }
+        let stored = consumers[heartbeat.group]?.members[holder ?? heartbeat.member]?.subscription
+        return Subscription(
+            topics: heartbeat.topics ?? stored?.topics ?? [],
+            pattern: heartbeat.topicPattern ?? stored?.pattern ?? "")
+    }
+
     package var summaries: [GroupSummary] {
         let withoutMembers = offsets.keys.filter { consumers[$0] == nil && classics[$0] == nil }
         let summaries =

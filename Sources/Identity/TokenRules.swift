@@ -44,6 +44,8 @@ package struct TokenRules: Sendable {
         try require(audiences.contains { $0.stringValue == audience }, "is for another audience")
         let user = Principal(name: claims[userClaim].stringValue)
         try require(user.isOrdinary, "names no user in its claim '\(userClaim)'")
-        return (user, Int64(min(end, 1e12) * 1000))
+        // X7: what is opened before the token expires ends when it does, as in Kafka; the tolerance is for late arrivals.
+        let expiry = end - Self.clockSkew
+        return (user, Int64(min(seconds < expiry ? expiry : end, 1e12) * 1000))
     }
 }

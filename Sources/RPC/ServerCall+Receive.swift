@@ -194,7 +194,6 @@ extension ServerCall {
                         : "the request has no gRPC message"))
             return
         }
-        guard isCallerCurrent else { return endForOldProof() }
         phase = .open
         connection.completed(self)
         route?.handler(self)

@@ -17,7 +17,7 @@ extension ServerCall {
         if keepsOrder { connection.lastHeldStart = start }
         let timer = eventLoop.assumeIsolated().scheduleTask(deadline: start) { [start] in
             if self.connection.lastHeldStart == start { self.connection.lastHeldStart = nil }
-            guard !self.isClosed else { return }
+            guard !self.isClosed, !self.endIfRevoked() else { return }
             self.beginning = start
             self.onCancel = nil
             handler(self)

@@ -46,6 +46,8 @@ package final class ServerCall: @unchecked Sendable {
     package var locateLeader: ((CurrentLeader) -> CurrentLeader?)?
     /// Tells the caller, in a header of the answer, how long it has waited for which quota.
     package var throttleNote: String?
+    /// Whether the call ended because its credential or a permission was revoked; to be read in `onCancel`.
+    package internal(set) var wasRevoked = false
 
     let stream: any CallStream
     let connection: ServerConnection
@@ -108,7 +110,7 @@ package final class ServerCall: @unchecked Sendable {
     /// - Parameter owner: kept until they are with the socket, or will never be.
     package func respond(_ pieces: [ByteBuffer], holding owner: AnyObject? = nil) {
         eventLoop.preconditionInEventLoop()
-        guard !isClosed else { return }
+        guard !isClosed, !endIfRevoked(isResponding: true) else { return }
         if isGRPC {
             sendMessage(pieces, holding: owner)
             finishWell()
@@ -148,7 +150,7 @@ package final class ServerCall: @unchecked Sendable {
         headers: [(name: String, value: String)] = []
     ) {
         eventLoop.preconditionInEventLoop()
-        guard !isClosed else { return }
+        guard !isClosed, !endIfRevoked(isResponding: true) else { return }
         let isKnown = tag.map { header("if-none-match")?.contains($0) == true } ?? false
         let hasBody = !isKnown && stream.headers[":method"] != "HEAD"
         var fields = HTTP2Headers([
@@ -219,25 +221,8 @@ package final class ServerCall: @unchecked Sendable {
     /// - Parameter owner: kept until they are with the socket, or will never be.
     package func send(_ pieces: [ByteBuffer], holding owner: AnyObject? = nil) {
         eventLoop.preconditionInEventLoop()
-        guard !isClosed else { return }
-        guard isCallerCurrent else { return endForOldProof() }
+        guard !isClosed, !endIfRevoked() else { return }
         sendMessage(pieces, holding: owner)
-    }
-
-    var isCallerCurrent: Bool { connection.callers?.isCurrent(caller) ?? true }
-
-    /// Ends a call that has outlasted its password or token.
-    ///
-    /// It ends as by a lost connection, so that a client with a newer one goes on.
-    func endForOldProof() {
-        let onCancel = onCancel
-        fail(
-            Failure(
-                .networkException,
-                "the password or token of this call holds no longer; make it again with a new one"
-            ))
-        // In a later turn, since the handler is just sending.
-        eventLoop.assumeIsolated().execute { onCancel?() }
     }
 
     /// Queues `message`, written as the request was; ends the call if that fails.

@@ -28,6 +28,7 @@ final class ServerConnection: @unchecked Sendable {
     private var signedIn: (header: String, caller: Caller)?
     /// When the last of the calls begins that wait for a quota and keep their order.
     var lastHeldStart: NIODeadline?
+    var isRevocationCheckScheduled = false
     private let routes: RouteTable
     private let memory: RequestMemory
     /// `memory` will call when there may be room again.
@@ -65,7 +66,7 @@ final class ServerConnection: @unchecked Sendable {
         deadlines = DeadlineQueue(eventLoop: eventLoop)
     }
 
-    private var carrier: (any CallCarrier)? {
+    var carrier: (any CallCarrier)? {
         if case .running(let connection) = life { connection } else { nil }
     }
 

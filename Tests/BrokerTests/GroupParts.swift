@@ -18,14 +18,17 @@ final class GroupParts: Sendable {
     let metadata: BrokerMetadata
     let coordinators: BrokerCoordinators
     let peers: BrokerPeers
+    let security: NodeSecurity
     private let partitions: PartitionService
     private let groups: GroupService
     private let transactions: TransactionService
 
     init(
         _ id: NodeID, of cluster: ReplicaCluster, replicas: ReplicaManager,
-        eventLoop: any EventLoop, standing: @escaping @Sendable () -> BrokerStanding
+        eventLoop: any EventLoop, security: NodeSecurity,
+        standing: @escaping @Sendable () -> BrokerStanding
     ) {
+        self.security = security
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         metadata = BrokerMetadata(logger: logger)
         metadata.setHighWatermarkSource { 0 }
@@ -38,11 +41,11 @@ final class GroupParts: Sendable {
         peers = BrokerPeers(eventLoop: eventLoop, logger: logger)
         partitions = PartitionService(
             local: id, metadata: metadata, replicas: replicas, peers: peers,
-            maxFetchBytes: 1 << 20, standing: standing)
-        groups = GroupService(coordinators: coordinators.groups)
+            maxFetchBytes: 1 << 20, authorizer: security.authorizer, standing: standing)
+        groups = GroupService(coordinators: coordinators.groups, authorizer: security.authorizer)
         transactions = TransactionService(
             coordinators: coordinators.transactions, groups: coordinators.groups,
-            producerIDs: ProducerIDs { 0..<1_000 }, peers: peers, authorizer: Authorizer())
+            producerIDs: ProducerIDs { 0..<1_000 }, peers: peers, authorizer: security.authorizer)
     }
 
     /// Coordinates for whatever the broker leads from now on; on the control loop.
@@ -56,6 +59,8 @@ final class GroupParts: Sendable {
         FetchDoor(partitions: partitions).register(in: &router)
         ListOffsetsDoor.register(partitions, in: &router)
         GroupsDoor(groups: groups, partitions: partitions, peers: peers).register(in: &router)
+        router.watchRevocations(by: security)
+        if security.authorizer.mode == .enforce { TestUser.identifyCallers(in: &router) }
     }
 
     /// What clients that speak Kafka's protocol are served without a controller.
@@ -78,6 +83,7 @@ final class GroupParts: Sendable {
             CommittedBatch(
                 baseOffset: image.nextOffset, nextOffset: image.nextOffset, epoch: image.lastEpoch,
                 appendTimestamp: 0, records: []))
+        security.authorizer.follow(image.access)
         coordinators.apply(image: image, delta: delta)
     }
 }
@@ -86,10 +92,12 @@ final class GroupParts: Sendable {
 final class GroupClient: Sendable {
     private let client: RPCClient
 
-    init(of cluster: ReplicaCluster, at broker: NodeID) throws {
+    init(of cluster: ReplicaCluster, at broker: NodeID, as user: String = "") throws {
+        var credentials = CallCredentials()
+        credentials.clientID = user
         client = RPCClient(
             host: "127.0.0.1", port: try cluster.port(broker),
-            eventLoop: MultiThreadedEventLoopGroup.singleton.next(),
+            eventLoop: MultiThreadedEventLoopGroup.singleton.next(), credentials: credentials,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
     }
 
@@ -99,6 +107,10 @@ final class GroupClient: Sendable {
         _ method: String, _ request: some Message, returning: Answer.Type = Answer.self
     ) async throws(Failure) -> Answer {
         try await client.call(GroupsDoor.path + method, request, timeout: .seconds(30))
+    }
+
+    func fetch(_ request: WireFetchRequest) async throws(Failure) -> WireFetchResponse {
+        try await client.call(FetchDoor.path, request, timeout: .seconds(120))
     }
 
     /// Commits `offset` for partition 0 of `topic`; from outside the group, unless a member is given.

@@ -279,9 +279,8 @@ import Testing
             let move = LogDirsService.Move(
                 partition: PartitionName(topic: "t", partition: 0), directory: target.directory.path
             )
-            let refusal = #expect(throws: Failure.self) {
-                try service.begin(move, bytesPerSecond: 0)
-            }
+            let refusal = try service.begin(
+                [move], bytesPerSecond: 0, for: ServiceCallTests.caller)[0]
             #expect(refusal?.code == .kafkaStorageError)
             #expect(refusal?.message.contains("is full") == true)
             #expect(manager.moves.all.isEmpty)

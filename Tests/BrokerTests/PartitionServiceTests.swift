@@ -255,7 +255,9 @@ import Testing
                 currentLeader: CurrentLeader(
                     id: 2, epoch: 0, host: "two", port: 9, topic: TopicID(high: 0, low: 2)))
             #expect(throws: refusal) { try answer.get() }
-            #expect(throws: refusal) { try broker.service.replica(for: latest("far")) }
+            #expect(throws: refusal) {
+                try broker.service.replica(for: latest("far"), of: ServiceCallTests.caller)
+            }
             #expect(broker.peers.asked.withLock { $0 } == [])
         }
     }

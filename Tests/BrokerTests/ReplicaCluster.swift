@@ -57,6 +57,7 @@ final class ReplicaCluster: Sendable {
     let maxReplicaLag: Duration
     /// Brokers that serve followers as releases without streams do.
     private let older: Set<NodeID>
+    private let enforcesACLs: Bool
     private let configure: @Sendable (inout ReplicaManager.Options) -> Void
     private let fileSystem: any FileSystem
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 4)
@@ -65,9 +66,10 @@ final class ReplicaCluster: Sendable {
 
     init(
         maxReplicaLag: Duration = .seconds(30), older: Set<NodeID> = [],
-        fileSystem: any FileSystem = .local,
+        fileSystem: any FileSystem = .local, enforcesACLs: Bool = false,
         configure: @escaping @Sendable (inout ReplicaManager.Options) -> Void = { _ in }
     ) throws {
+        self.enforcesACLs = enforcesACLs
         self.older = older
         directory = NSTemporaryDirectory() + "replica-tests-\(UniqueID.random())"
         try FileManager.default.createDirectory(
@@ -85,7 +87,7 @@ final class ReplicaCluster: Sendable {
     /// Runs `body` with brokers 1, 2 and 3, and cleans up behind it.
     static func run(
         brokers: [NodeID] = [1, 2, 3], maxReplicaLag: Duration = .seconds(30),
-        older: Set<NodeID> = [], fileSystem: any FileSystem = .local,
+        older: Set<NodeID> = [], fileSystem: any FileSystem = .local, enforcesACLs: Bool = false,
         configure: @escaping @Sendable (inout ReplicaManager.Options) -> Void = { _ in },
         _ body: (ReplicaCluster) async throws -> Void
     ) async throws {
@@ -93,6 +95,7 @@ final class ReplicaCluster: Sendable {
         defer { Task { await places.give() } }
         let cluster = try ReplicaCluster(
             maxReplicaLag: maxReplicaLag, older: older, fileSystem: fileSystem,
+            enforcesACLs: enforcesACLs,
             configure: configure)
         do {
             for broker in brokers { try await cluster.start(broker) }
@@ -144,8 +147,10 @@ final class ReplicaCluster: Sendable {
         } else {
             ReplicaFetchDoor.register(fetches, in: &router)
         }
+        if enforcesACLs { configuration.authorization = .enforce }
         let groups = GroupParts(
             id, of: self, replicas: manager, eventLoop: group.next(),
+            security: try NodeSecurity(configuration, logger: logger),
             standing: { self.state.withLock { $0.standings[id] ?? BrokerStanding() } })
         try await control.submit { groups.follow(manager) }.get()
         groups.register(in: &router)
@@ -156,7 +161,7 @@ final class ReplicaCluster: Sendable {
                 KafkaDoor(
                     routes: groups.kafkaRoutes, maxRequestBytes: 1 << 24,
                     memory: RequestMemory(limit: 1 << 28),
-                    security: try NodeSecurity(.defaults, logger: logger), logger: logger),
+                    security: groups.security, logger: logger),
             ], group: group, logger: logger)
         let node = Node(manager: manager, server: server, control: control, groups: groups)
         let epoch = state.withLock { state in

@@ -10,6 +10,7 @@ extension ClusterTests {
             "every_way_to_sign_in_works_until_it_is_taken_away",
             "rules_decide_and_denials_explain", "quotas_slow_and_say_whose_they_are",
             "new_certificates_and_restarts_cost_no_record", "denials_can_be_logged_only",
+            "what_waits_ends_with_its_access",
         ])
         func scenario(_ name: String) async throws {
             let directory = try Cluster.temporaryDirectory()

@@ -26,7 +26,8 @@ import Testing
             _ = await fixture.unary("/test/Who", [], encoding: .json)
         }
         let caller = try #require(callers.withLock { $0.first })
-        #expect(callers.withLock { $0 } == [caller, caller])
+        #expect(callers.withLock { $0.map(\.address) } == [caller.address, caller.address])
+        #expect(callers.withLock { $0.last?.connection } == caller.connection)
         #expect(caller.address.hasPrefix("127.0.0.1:"))
         #expect(caller.principal == .anonymous)
         #expect(caller.listener == "PLAINTEXT")

@@ -31,7 +31,6 @@ final class BrokerParts: @unchecked Sendable {
     private let checks: BrokerChecks
     private let coordinators: BrokerCoordinators
     private let groups: GroupService
-    private let producerIDs: ProducerIDs
     private let transactions: TransactionService
     private let markers: MarkerRoute
     /// Followers' streams from the partitions that this broker leads.
@@ -116,7 +115,7 @@ final class BrokerParts: @unchecked Sendable {
                 .coordinators(name, configuration, metadata.current))
         }
         groups = GroupService(coordinators: coordinators.groups, authorizer: security.authorizer)
-        producerIDs = ProducerIDs { [lifecycle] in
+        let producerIDs = ProducerIDs { [lifecycle] in
             try await controller.allocateProducerIDs(
                 broker: configuration.nodeID, epoch: lifecycle.epoch)
         }
@@ -165,21 +164,28 @@ final class BrokerParts: @unchecked Sendable {
             node: NodeService(
                 clusterID: clusterID, local: local, metadata: metadata, replicas: replicas,
                 load: load, measures: measures, checks: checks, lifecycle: lifecycle,
-                queues: coordinators.queueRegistry,
+                queues: coordinators.queueRegistry, authorizer: security.authorizer,
                 quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() }),
-            partitions: markers.partitions, producerIDs: producerIDs,
-            logDirs: LogDirsService(local: local, metadata: metadata, replicas: replicas),
+            partitions: markers.partitions,
+            cluster: ClusterService(
+                metadata: metadata, forwarder: forwarder, authorizer: security.authorizer),
+            logDirs: LogDirsService(
+                local: local, metadata: metadata, replicas: replicas,
+                authorizer: security.authorizer),
             replicaFetches: ReplicaFetchService(replicas: replicas, open: followerStreams),
             groups: groups, transactions: transactions, markers: markers,
-            queues: coordinators.queues)
+            queues: ShareGroupService(
+                coordinators: coordinators.queues, authorizer: security.authorizer))
     }
 
     /// One door for each protocol that clients may speak; all of them lead to the same services.
     func makeDoors() -> [any Door] {
         let services = makeServices()
         var router = Router(services, peers: peers)
-        forwarder.register(AdminDoor.methods.map(\.path), in: &router)
-        MonitoringPages.register(makeMonitor(services), in: &router) { [checks] in
+        AdminDoor.forward(services.cluster, by: forwarder, in: &router)
+        MonitoringPages.register(
+            makeMonitor(services), authorizer: security.authorizer, in: &router
+        ) { [checks] in
             checks.watchdog.problem.map { .bad(reason: $0) } ?? .good
         }
         ProbeHandler.register(
@@ -187,23 +193,23 @@ final class BrokerParts: @unchecked Sendable {
             epoch: { [lifecycle] in lifecycle.epoch }, in: &router)
         let spread = MetadataSpread(
             local: configuration.nodeID, metadata: metadata, peers: peers, forwarder: forwarder)
-        AccessDoor.register(security, spread: spread, in: &router)
+        AccessDoor.register(security, cluster: services.cluster, spread: spread, in: &router)
         HealthDoor(
             node: services.node, peers: peers, forwarder: forwarder,
             maxSilence: configuration.quorumFetchTimeout
         ).register(in: &router)
         if configuration.servesConsole { ConsolePages.register(in: &router) }
         if configuration.listeners.count > 1 {
-            router.translateAddresses(by: metadata, forwarder: forwarder)
+            router.translateAddresses(by: metadata, cluster: services.cluster)
         }
-        router.checkAccess(by: security.authorizer)
         router.applyQuotas(security.usage, knowsNodes: configuration.knowsNodes)
+        router.watchRevocations(by: security)
         router.refuseForeignPages(by: PageOrigins(configuration))
         let routes = KafkaRoutes(
-            services, controller: ControllerClient(forwarder: forwarder),
+            services,
             createsTopicsAutomatically: configuration.createsTopicsAutomatically,
             admin: KafkaAdmin(
-                services: services, forwarder: forwarder,
+                services: services,
                 spread: spread, configuration: configuration,
                 queues: QueuesDoor(services, peers: peers)))
         let http = RPCDoor(

@@ -14,6 +14,7 @@ final class AdminService: @unchecked Sendable {
     let local: NodeID
     let controller: ActiveController
     let quorum: any QuorumControl
+    private let authorizer: Authorizer
     /// Findings about this process that are not about the quorum.
     var processProblems: () -> [String] = { [] }
     /// The last answer of `describeChanges`, for which consoles ask again and again; committed records never change.
@@ -22,12 +23,24 @@ final class AdminService: @unchecked Sendable {
     private var lastWork: Task<Void, Never>?
 
     init(
-        clusterID: String, local: NodeID, controller: ActiveController, quorum: any QuorumControl
+        clusterID: String, local: NodeID, controller: ActiveController, quorum: any QuorumControl,
+        authorizer: Authorizer
     ) {
+        self.authorizer = authorizer
         self.clusterID = clusterID
         self.local = local
         self.controller = controller
         self.quorum = quorum
+    }
+
+    /// Checks a request, whether this controller serves it or forwards it.
+    func authorize(request: any AdminRequest, of caller: Caller) throws(Failure) {
+        try authorizer.require(request: request, of: caller)
+    }
+
+    func describeNode(for caller: Caller) throws(Failure) -> NodeDescription {
+        try authorizer.require(.describeCluster, of: caller)
+        return describeNode()
     }
 
     var isActive: Bool { controller.isActive }

@@ -31,7 +31,7 @@ final class ControllerParts: @unchecked Sendable {
     private let brokers: ControllerService
     private let admin: AdminService
     private let monitor: ControllerMonitor
-    private let authorizer: Authorizer
+    private let security: NodeSecurity
     private let origins: PageOrigins
     private var timers: [RepeatedTask] = []
 
@@ -41,7 +41,7 @@ final class ControllerParts: @unchecked Sendable {
         onFailure: @escaping (any Error) -> Void
     ) {
         self.eventLoop = eventLoop
-        authorizer = security.authorizer
+        self.security = security
         origins = PageOrigins(configuration)
         let local = configuration.nodeID
         // The quorum and its listener need each other, so the listener finds the quorum through this link.
@@ -83,7 +83,8 @@ final class ControllerParts: @unchecked Sendable {
         }
         brokers = ControllerService(controller: controller, watch: watch, logger: logger)
         admin = AdminService(
-            clusterID: properties.clusterID, local: local, controller: controller, quorum: quorum)
+            clusterID: properties.clusterID, local: local, controller: controller, quorum: quorum,
+            authorizer: security.authorizer)
         monitor = ControllerMonitor(
             configuration, node: measures, eventLoop: eventLoop, quorum: quorum,
             controller: controller, forwarder: forwarder)
@@ -107,8 +108,8 @@ final class ControllerParts: @unchecked Sendable {
         RaftService(quorum).register(in: &router)
         ControllerDoor.register(brokers, in: &router)
         AdminDoor(admin, forwarder: forwarder).register(in: &router)
-        MonitoringPages.register(monitor, in: &router)
-        router.checkAccess(by: authorizer)
+        MonitoringPages.register(monitor, authorizer: security.authorizer, in: &router)
+        router.watchRevocations(by: security)
         router.refuseForeignPages(by: origins)
         try quorum.start()
         timers = [
@@ -136,7 +137,7 @@ final class ControllerParts: @unchecked Sendable {
         let image = controller.committed
         guard quorum.leader != nil, image.featureLevel > 0, image.nextOffset >= quorum.highWatermark
         else { return }
-        authorizer.follow(image.access)
+        security.authorizer.follow(image.access)
     }
 
     /// Hands a leadership over and closes the log.

@@ -10,21 +10,31 @@ internal import RPC
 enum AccessDoor {
     static let path = "/millrace.v1.Access/"
 
-    static func register(_ security: NodeSecurity, spread: MetadataSpread, in router: inout Router)
-    {
+    static func register(
+        _ security: NodeSecurity, cluster: ClusterService, spread: MetadataSpread,
+        in router: inout Router
+    ) {
+        let access = AccessService(security)
         router.unary(path + "AlterAccess") { (request: WireAlterAccessRequest, context) in
-            let answer: WireAlterAccessResponse = try await spread.forwarder.call(
-                context.path, request, timeout: .seconds(10))
+            let answer: WireAlterAccessResponse = try await cluster.send(
+                request, to: context.path, timeout: .seconds(10), for: context.caller)
             // A client that is refused does not try again, so a new user or rule has to be known everywhere.
             await spread.untilAllKnow()
             return answer
         }
-        router.unary(path + "ExplainAccess") { (request: WireExplainAccessRequest, _) in
-            try explain(request, by: security.authorizer)
+        router.unary(path + "ExplainAccess") { (request: WireExplainAccessRequest, context) in
+            let verdict = try access.explain(
+                request.operation, on: (request.resourceType, request.resourceName),
+                user: request.user, host: request.host, for: context.caller)
+            var answer = WireExplainAccessResponse()
+            answer.allowed = verdict.allows
+            answer.reason = verdict.reason
+            answer.authorization = access.mode.rawValue
+            return answer
         }
-        router.unary(path + "DescribeUsage") { (_: WireDescribeUsageRequest, _) in
+        router.unary(path + "DescribeUsage") { (_: WireDescribeUsageRequest, context) in
             var answer = WireDescribeUsageResponse()
-            answer.clients = security.usage.clients.map { name, totals, throttle in
+            answer.clients = try access.clients(for: context.caller).map { name, totals, throttle in
                 var client = WireDescribeUsageResponse.Client()
                 client.user = name.user
                 client.clientID = name.id
@@ -36,9 +46,9 @@ enum AccessDoor {
             }
             return answer
         }
-        router.unary(path + "DescribeDenials") { (_: WireDescribeDenialsRequest, _) in
+        router.unary(path + "DescribeDenials") { (_: WireDescribeDenialsRequest, context) in
             var answer = WireDescribeDenialsResponse()
-            answer.denials = security.authorizer.audit.recentRefusals.map { refusal in
+            answer.denials = try access.recentRefusals(for: context.caller).map { refusal in
                 var denial = WireDescribeDenialsResponse.Denial()
                 denial.timestamp = refusal.timestamp
                 denial.user = refusal.caller.principal.name
@@ -52,14 +62,13 @@ enum AccessDoor {
         // Strangers may call this, so it takes no more than an empty request needs.
         router.serve(path + "DescribeCaller", maxRequestBytes: 4_096) { call throws(Failure) in
             _ = try call.decode(WireDescribeCallerRequest.self)
-            call.respond(describe(call.caller, by: security))
+            call.respond(describe(call.caller, by: security.authenticator, access))
         }
     }
 
     private static func describe(
-        _ caller: Caller, by security: NodeSecurity
+        _ caller: Caller, by authenticator: Authenticator, _ access: AccessService
     ) -> WireDescribeCallerResponse {
-        let (authenticator, authorizer) = (security.authenticator, security.authorizer)
         var answer = WireDescribeCallerResponse()
         answer.user = caller.principal.name
         answer.proof =
@@ -70,30 +79,14 @@ enum AccessDoor {
             case .token: "token"
             case .node: "node"
             }
-        answer.authorization = authorizer.mode.rawValue
+        answer.authorization = access.mode.rawValue
         answer.mustSignIn = authenticator.mustSignIn(caller)
         if authenticator.securityProtocol(of: caller).usesTLS {
             answer.signIn = authenticator.tokens == nil ? ["password"] : ["password", "token"]
         }
-        answer.clusterOperations = AccessResource.Kind.cluster.operations
-            .filter { !answer.mustSignIn && authorizer.allows($0, .cluster, to: caller) }
-            .map(\.name)
-        return answer
-    }
-
-    private static func explain(
-        _ request: WireExplainAccessRequest, by authorizer: Authorizer
-    ) throws(Failure) -> WireExplainAccessResponse {
-        guard let image = authorizer.image else { throw Authorizer.notReady }
-        let kind = try AccessResource.Kind(name: request.resourceType)
-        let verdict = authorizer.policy.decide(
-            try AccessOperation(name: request.operation),
-            AccessRule.Scope(AccessResource(kind, request.resourceName)), user: request.user,
-            host: request.host, in: image)
-        var answer = WireExplainAccessResponse()
-        answer.allowed = verdict.allows
-        answer.reason = verdict.reason
-        answer.authorization = authorizer.mode.rawValue
+        if !answer.mustSignIn {
+            answer.clusterOperations = access.clusterOperations(of: caller).map(\.name)
+        }
         return answer
     }
 }

@@ -5,6 +5,7 @@ internal import NIOCore
 internal import Quorum
 internal import RPC
 internal import SwiftProtobuf
+internal import Synchronization
 
 /// Passes gRPC and JSON calls on to the active controller, byte for byte, from any node.
 ///
@@ -34,13 +35,6 @@ final class ActiveControllerForwarder: @unchecked Sendable {
         self.logger = logger
     }
 
-    /// Has every one of these methods passed on.
-    func register(_ paths: [String], in router: inout Router) {
-        for path in paths {
-            router.register(path, maxRequestBytes: Router.smallRequest) { self.forward($0) }
-        }
-    }
-
     /// Passes the call on and answers it; called on the call's event loop.
     ///
     /// - Parameter serveHere: called on the control loop before each try; ends the call itself and
@@ -50,9 +44,16 @@ final class ActiveControllerForwarder: @unchecked Sendable {
         loop.preconditionInEventLoop()
         // Read here, since the call belongs to this loop.
         let send = send(call.path, call.request, encoding: call.encoding, trace: call.trace)
-        let deadline = calls.deadline(ofCaller: call.deadline)
+        let deadline = min(
+            calls.deadline(ofCaller: call.deadline), loop.now + TimeAmount(Duration.maxRequestWait))
+        // A call that was cancelled or revoked must not take effect when a controller becomes active later.
+        let isCancelled = Atomic(false)
+        call.onCancel = { isCancelled.store(true, ordering: .relaxed) }
+        let isDone: @Sendable () -> Bool = {
+            isCancelled.load(ordering: .relaxed) || serveHere?() == true
+        }
         Self.run(on: eventLoop) { [calls] in
-            calls.make(by: deadline, orServe: serveHere, send: send) { result in
+            calls.make(by: deadline, orServe: isDone, send: send) { result in
                 Self.run(on: loop) {
                     switch result {
                     case .success(let answer): call.respond([answer])

@@ -22,21 +22,40 @@ struct AdminDoor: Sendable {
 
     func register(in router: inout Router) {
         for method in Self.methods {
-            router.register(method.path, maxRequestBytes: Router.smallRequest) {
-                answer($0, method)
+            router.serve(method.path) { call throws(Failure) in
+                let decoded = try method.decode(call)
+                // The node that has forwarded a call has authorized it, and written it to its audit log.
+                if !call.caller.isNode || !call.isPassedOn {
+                    try admin.authorize(request: decoded.request, of: call.caller)
+                }
+                answer(call, decoded)
             }
         }
         router.serve(NodeDoor.path) { [admin] call throws(Failure) in
             _ = try call.decode(WireDescribeNodeRequest.self)
-            call.respond(WireDescribeNodeResponse(admin.describeNode(), role: "controller"))
+            call.respond(
+                WireDescribeNodeResponse(
+                    try admin.describeNode(for: call.caller), role: "controller"))
+        }
+    }
+
+    /// Registers all these methods on a broker, which authorizes each call and forwards it.
+    static func forward(
+        _ cluster: ClusterService, by forwarder: ActiveControllerForwarder, in router: inout Router
+    ) {
+        for method in methods {
+            router.serve(method.path) { call throws(Failure) in
+                try cluster.authorize(request: try method.decode(call).request, of: call.caller)
+                forwarder.forward(call)
+            }
         }
     }
 
     /// Serves the call on the active controller; elsewhere passes it on, once.
-    private func answer(_ call: ServerCall, _ method: AdminMethod) {
+    private func answer(_ call: ServerCall, _ method: AdminMethod.Decoded) {
         let serveHere: @Sendable () -> Bool = {
             guard admin.isActive else { return false }
-            method.serve(call, admin) { retry(call, method, after: $0) }
+            method.serve(admin) { retry(call, method, after: $0) }
             return true
         }
         if serveHere() { return }
@@ -48,7 +67,7 @@ struct AdminDoor: Sendable {
     }
 
     /// Takes a call that nothing came of, because this node leads no more, to whoever leads now.
-    private func retry(_ call: ServerCall, _ method: AdminMethod, after error: Failure) {
+    private func retry(_ call: ServerCall, _ method: AdminMethod.Decoded, after error: Failure) {
         guard error.code == .notController else { return call.fail(error) }
         // This node may be told of the end of its leadership only after this call has failed of it.
         call.eventLoop.execute {
@@ -59,16 +78,21 @@ struct AdminDoor: Sendable {
 
 /// One method that only the active controller answers, and any node takes.
 struct AdminMethod: Sendable {
+    /// One call whose request was read.
+    fileprivate struct Decoded: Sendable {
+        let request: any AdminRequest
+        /// Has the active controller answer the call, or tells why it can't.
+        let serve: @Sendable (AdminService, _ failed: @escaping (Failure) -> Void) -> Void
+    }
+
     let path: String
-    /// Has the active controller answer the call, or tells why it can't.
-    fileprivate let serve:
-        @Sendable (ServerCall, AdminService, _ failed: @escaping (Failure) -> Void) -> Void
+    fileprivate let decode: @Sendable (ServerCall) throws(Failure) -> Decoded
 
     /// - Parameters:
     ///   - name: `Service/Method` of `millrace.v1`.
     ///   - ask: decodes the request and calls the service; throws if the request makes no sense.
     ///   - answer: encodes what the service answers.
-    init<Request: Message, Answer, Response: Message>(
+    init<Request: AdminRequest, Answer, Response: Message>(
         _ name: String,
         _ ask:
             @escaping @Sendable (Request, AdminService, ServiceCall<Answer>) throws(Failure) ->
@@ -76,19 +100,21 @@ struct AdminMethod: Sendable {
         answer: @escaping @Sendable (Answer) -> Response
     ) {
         path = "/millrace.v1." + name
-        serve = { call, admin, failed in
-            do throws(Failure) {
-                let request = try call.decode(Request.self)
-                try ask(
-                    request, admin,
-                    call.forService { result in
-                        switch result {
-                        case .success(let value): call.respond(answer(value))
-                        case .failure(let error): failed(error)
-                        }
-                    })
-            } catch {
-                call.fail(error)
+        decode = { call throws(Failure) in
+            let request = try call.decode(Request.self)
+            return Decoded(request: request) { admin, failed in
+                do throws(Failure) {
+                    try ask(
+                        request, admin,
+                        call.forService { result in
+                            switch result {
+                            case .success(let value): call.respond(answer(value))
+                            case .failure(let error): failed(error)
+                            }
+                        })
+                } catch {
+                    call.fail(error)
+                }
             }
         }
     }

@@ -20,12 +20,23 @@ struct CoordinatorMethod<
             Void
     /// How long a request asks to wait for something to happen; that does not count as time that it took.
     var maxWait: @Sendable (Request) -> Duration = { _ in .zero }
+    /// Removes from a response what the caller may not describe.
+    ///
+    /// This runs on the broker that the client has called, because the coordinator may see only that broker.
+    var filter: @Sendable (inout Response, Caller) -> Void = { _, _ in }
+    var maxRequestBytes = Router.partitionList
 
     /// Longer than a coordinator lets anybody wait.
     private static var patience: Duration { .seconds(70) }
 
+    func filtered(by filter: @escaping @Sendable (inout Response, Caller) -> Void) -> Self {
+        var method = self
+        method.filter = filter
+        return method
+    }
+
     func register(in router: inout Router) {
-        router.serve(path, maxRequestBytes: Router.partitionList) { call throws(Failure) in
+        router.serve(path, maxRequestBytes: maxRequestBytes) { call throws(Failure) in
             let request = try call.decode(Request.self)
             call.idleTime = maxWait(request)
             self(request, call.answering { $0 })
@@ -33,7 +44,12 @@ struct CoordinatorMethod<
     }
 
     /// On the caller's event loop.
-    func callAsFunction(_ request: Request, _ call: ServiceCall<Response>) {
+    func callAsFunction(_ request: Request, _ whole: ServiceCall<Response>) {
+        let call: ServiceCall<Response> = whole.converting { response in
+            var response = response
+            filter(&response, whole.caller)
+            return response
+        }
         do throws(Failure) {
             coordinators.route(try admit(request, call.caller), call) { partition throws(Failure) in
                 try here(request, partition, call)

@@ -18,13 +18,12 @@ struct FetchDoor: Sendable {
         router.serve("/millrace.v1.Broker/FetchStream", streaming: true) { call throws(Failure) in
             let wire = try call.decode(WireFetchRequest.self)
             let request = FetchRecordsRequest(wire)
-            try partitions.authorize(request, of: call.caller)
-            let replica = try partitions.replica(for: request)
+            let replica = try partitions.replica(for: request, of: call.caller)
             let maxBytes = partitions.fetchBytes(wanted: request.maxBytes)
             let connection = call.connectionID
             FetchStream(
                 request, from: replica, maxBytes: maxBytes, call: call,
-                authorizer: partitions.authorizer, standing: partitions.standing,
+                standing: partitions.standing,
                 readable: wire.readable || call.encoding == .json
                     ? readable(for: call, maxBytes: maxBytes) : nil
             ) { partitions.redirection(of: $0, from: replica, for: connection) }

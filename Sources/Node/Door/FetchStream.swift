@@ -1,4 +1,3 @@
-internal import Access
 internal import Essentials
 internal import NIOCore
 internal import Protocol
@@ -25,7 +24,6 @@ final class FetchStream: @unchecked Sendable {
     private let callLoop: any EventLoop
     private let replica: Replica
     private let maxBytes: Int
-    private let authorizer: Authorizer
     private let standing: @Sendable () -> BrokerStanding
     /// Makes the answers for readers of the readable form; `nil` for those of the compact one.
     private let readable: ReadableFetch?
@@ -44,7 +42,6 @@ final class FetchStream: @unchecked Sendable {
 
     init(
         _ request: FetchRecordsRequest, from replica: Replica, maxBytes: Int, call: ServerCall,
-        authorizer: Authorizer = Authorizer(),
         standing: @escaping @Sendable () -> BrokerStanding = { BrokerStanding() },
         readable: ReadableFetch? = nil,
         redirection: @escaping @Sendable (FetchRecordsRequest) -> FetchOutcome? = { _ in nil }
@@ -53,7 +50,6 @@ final class FetchStream: @unchecked Sendable {
         callLoop = call.eventLoop
         self.replica = replica
         self.maxBytes = maxBytes
-        self.authorizer = authorizer
         self.standing = standing
         self.readable = readable
         self.redirection = redirection
@@ -92,8 +88,6 @@ final class FetchStream: @unchecked Sendable {
     private func fetched(_ result: Result<FetchOutcome, Failure>) {
         guard case .fetching = phase else { return }
         do throws(Failure) {
-            // A stream may outlast the rule that has allowed it.
-            try authorizer.require(.read, .topic(request.partition.topic), of: call.caller)
             let outcome = try result.get()
             guard let readable else {
                 return send(outcome.pieces, of: outcome, next: outcome.end)

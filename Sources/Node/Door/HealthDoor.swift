@@ -19,13 +19,14 @@ struct HealthDoor: Sendable {
     private static let patience = Duration.milliseconds(1_500)
 
     func register(in router: inout Router) {
-        router.unary("/millrace.v1.Admin/DescribeHealth") { (_: WireDescribeHealthRequest, _) in
-            try await describe()
+        router.unary("/millrace.v1.Admin/DescribeHealth") {
+            (_: WireDescribeHealthRequest, context) in
+            try await describe(for: context.caller)
         }
     }
 
-    private func describe() async throws -> WireDescribeHealthResponse {
-        let description = try await node.describe()
+    private func describe(for caller: Caller) async throws -> WireDescribeHealthResponse {
+        let description = try await node.describe(for: caller)
         let own = WireDescribeNodeResponse(description, role: "broker")
         async let leadersView = askQuorum()
         let reports = await askNodes(knownTo: own)

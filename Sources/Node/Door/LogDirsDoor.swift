@@ -16,7 +16,9 @@ enum LogDirsDoor {
         }
         router.serve("/millrace.v1.Admin/AlterReplicaLogDirs") { call throws(Failure) in
             call.respond(
-                try alter(try call.decode(WireAlterReplicaLogDirsRequest.self), logDirs))
+                try alter(
+                    try call.decode(WireAlterReplicaLogDirsRequest.self), logDirs, for: call.caller)
+            )
         }
         router.serve("/millrace.v1.Admin/UseStrayLog", maxRequestBytes: .max) {
             call throws(Failure) in
@@ -43,23 +45,24 @@ enum LogDirsDoor {
     }
 
     private static func alter(
-        _ request: WireAlterReplicaLogDirsRequest, _ logDirs: LogDirsService
+        _ request: WireAlterReplicaLogDirsRequest, _ logDirs: LogDirsService, for caller: Caller
     ) throws(Failure) -> WireAlterReplicaLogDirsResponse {
         guard request.bytesPerSecond >= 0 else {
             throw Failure(.invalidRequest, "bytes_per_second must not be negative")
         }
         var response = WireAlterReplicaLogDirsResponse()
-        for move in request.moves {
+        let moves = request.moves.map {
+            LogDirsService.Move(
+                partition: PartitionName(topic: $0.topic, partition: $0.partition),
+                directory: $0.logDir)
+        }
+        let refusals = try logDirs.begin(
+            moves, bytesPerSecond: Int(clamping: request.bytesPerSecond), for: caller)
+        for (move, refusal) in zip(request.moves, refusals) {
             var result = WireAlterReplicaLogDirsResponse.Result()
             result.topic = move.topic
             result.partition = move.partition
-            do throws(Failure) {
-                try logDirs.begin(
-                    LogDirsService.Move(
-                        partition: PartitionName(topic: move.topic, partition: move.partition),
-                        directory: move.logDir),
-                    bytesPerSecond: Int(clamping: request.bytesPerSecond))
-            } catch {
+            if let error = refusal {
                 result.error = (error.code ?? .unknownServerError).name
                 result.errorMessage = error.message
             }

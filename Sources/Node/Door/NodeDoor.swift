@@ -10,8 +10,8 @@ enum NodeDoor {
     static let path = "/millrace.v1.Admin/DescribeNode"
 
     static func register(_ node: NodeService, in router: inout Router) {
-        router.unary(path) { (_: WireDescribeNodeRequest, _) -> WireDescribeNodeResponse in
-            WireDescribeNodeResponse(try await node.describe(), role: "broker")
+        router.unary(path) { (_: WireDescribeNodeRequest, context) -> WireDescribeNodeResponse in
+            WireDescribeNodeResponse(try await node.describe(for: context.caller), role: "broker")
         }
     }
 }

@@ -1,5 +1,4 @@
 internal import Transactions
-internal import Access
 internal import Essentials
 internal import Metadata
 internal import NIOCore
@@ -36,7 +35,7 @@ struct ProduceDoor: Sendable {
         let ticket = partitions.replicas.environment.workers.perform(
             for: call.connectionID, maxBytes: ReadableRecords.memory(forRequestOf: bytes),
             on: call.eventLoop
-        ) { [partitioner, authorizer = partitions.authorizer, caller = call.caller] in
+        ) { [partitioner, partitions, caller = call.caller] in
             Result { () throws(Failure) -> (ProduceRequestView, [ReadableRecords.Group]) in
                 var request =
                     switch encoding {
@@ -52,7 +51,7 @@ struct ProduceDoor: Sendable {
                     return (request, [])
                 }
                 // Access is checked first, so that no error tells a stranger whether the topic exists.
-                try authorizer.require(.write, .topic(request.topic), of: caller)
+                try partitions.authorize(ProduceRequest.self, on: request.topic, of: caller)
                 let groups = try ReadableRecords.batches(
                     of: request, image: image, partitioner: partitioner)
                 request.records = []
@@ -93,10 +92,6 @@ struct ProduceDoor: Sendable {
         _ groups: [ReadableRecords.Group], of request: ProduceRequestView, for call: ServerCall
     ) throws(Failure) {
         let terms = try request.terms()
-        // Here, since a leader to which the records are passed on hears only from this broker.
-        if let id = terms.transactionalID {
-            try partitions.authorizer.require(.write, .transactionalID(id), of: call.caller)
-        }
         partitions.performAll(
             groups.map { request.request($0.batch, to: $0.partition, on: terms) },
             call.forService(mayBePassedOn: true) { result in

@@ -3,11 +3,11 @@ internal import RPC
 
 /// `millrace.v1.Broker/InitProducerId`.
 enum ProducerIDsDoor {
-    static func register(_ ids: ProducerIDs, in router: inout Router) {
+    static func register(_ transactions: TransactionService, in router: inout Router) {
         router.unary("/millrace.v1.Broker/InitProducerId") {
-            (_: WireInitProducerIdRequest, _) -> WireInitProducerIdResponse in
+            (_: WireInitProducerIdRequest, context) -> WireInitProducerIdResponse in
             var answer = WireInitProducerIdResponse()
-            answer.producerID = try await ids.next()
+            answer.producerID = try await transactions.newProducerID(for: context.caller)
             return answer
         }
     }

@@ -17,19 +17,17 @@ struct QueuesDoor: Sendable {
 
     static let path = "/millrace.v1.Queues/"
 
-    let coordinators: Coordinators<CoordinatedQueues>
-    let authorizer: Authorizer
+    let service: ShareGroupService
     let peers: BrokerPeers
 
     /// The most partitions, verdicts or offsets of one call.
     private static let maxCount = 10_000
 
     init(_ services: Services, peers: BrokerPeers) {
-        (coordinators, authorizer, self.peers) = (
-            services.queues, services.partitions.authorizer, peers
-        )
+        (service, self.peers) = (services.queues, peers)
     }
 
+    var coordinators: Coordinators<CoordinatedQueues> { service.coordinators }
     var image: MetadataImage { coordinators.metadata.current }
 
     func register(in router: inout Router) {
@@ -43,12 +41,14 @@ struct QueuesDoor: Sendable {
         delete.register(in: &router)
         router.serve(Self.path + "List") { call throws(Failure) in
             let listed: ServiceCall<[WireQueueDescription]> = call.answering { all in
-                WireListQueuesResponse.with {
-                    $0.groups = all.filter {
-                        authorizer.allows(.describe, .group($0.group), to: call.caller)
-                    }
+                let visibility = service.visibility(for: call.caller)
+                var response = WireListQueuesResponse()
+                response.groups = visibility.filter(all) { .group($0.group) }
                     .sorted { $0.group < $1.group }
+                for index in response.groups.indices {
+                    response.groups[index].filter(by: visibility)
                 }
+                return response
             }
             coordinators.collect(Self.path + "List", WireListQueuesRequest(), by: peers, listed) {
                 queues in
@@ -62,7 +62,7 @@ struct QueuesDoor: Sendable {
     /// - Parameter needs: the group, what the caller does with it, and the topics that it reads.
     private func method<Request, Response>(
         _ name: String,
-        needs: @escaping @Sendable (Request) -> (group: String, AccessOperation, topics: [String]),
+        needs: @escaping @Sendable (Request) -> (group: String, GroupOperation, topics: [String]),
         also check: @escaping @Sendable (Request, Caller) throws(Failure) -> Void = { _, _ in },
         _ serve:
             @escaping @Sendable (Request, CoordinatedQueues, ServiceCall<Response>) throws(Failure)
@@ -71,9 +71,8 @@ struct QueuesDoor: Sendable {
         Method(path: Self.path + name, coordinators: coordinators, peers: peers) {
             request, caller throws(Failure) in
             let (group, operation, topics) = needs(request)
-            try authorizer.require(operation, .group(group), of: caller)
             try Self.check(count: topics.count)
-            for topic in Set(topics) { try authorizer.require(.read, .topic(topic), of: caller) }
+            try service.authorize(GroupAccess(operation, group, topics: topics), of: caller)
             try check(request, caller)
             return group
         } here: { request, partition, call in
@@ -108,7 +107,7 @@ struct QueuesDoor: Sendable {
     }
 
     var acquire: Method<WireAcquireRequest, WireAcquireResponse> {
-        method("Acquire", needs: { ($0.group, .read, $0.topics + $0.partitions.map(\.topic)) }) {
+        method("Acquire", needs: { ($0.group, .consume, $0.topics + $0.partitions.map(\.topic)) }) {
             request, queues, call throws(Failure) in
             let image = image
             var wanted = Set(
@@ -137,7 +136,7 @@ struct QueuesDoor: Sendable {
     }
 
     var acknowledge: Method<WireAcknowledgeRequest, WireAcknowledgeResponse> {
-        method("Acknowledge", needs: { ($0.group, .read, $0.verdicts.map(\.topic)) }) {
+        method("Acknowledge", needs: { ($0.group, .consume, $0.verdicts.map(\.topic)) }) {
             request, queues, call throws(Failure) in
             let image = image
             try Self.check(
@@ -181,12 +180,11 @@ struct QueuesDoor: Sendable {
     /// Whoever may delete a group may change it, too.
     var configure: Method<WireConfigureQueueRequest, WireQueueSettings> {
         method(
-            "Configure", needs: { ($0.group, .delete, []) },
+            "Configure", needs: { ($0.group, .administer, []) },
             also: { request, caller throws(Failure) in
                 let topic = request.settings.deadLetterTopic
                 guard !topic.isEmpty else { return }
-                // Brokers copy there whatever the group is going to read, which the caller may not be allowed to.
-                try authorizer.require(.alter, .cluster, of: caller)
+                try service.authorizeDeadLetterTopic(of: caller)
                 try InternalTopics.protect(topic, from: "take dead letters")
                 _ = try partition(0, of: topic, in: image)
             }
@@ -196,11 +194,11 @@ struct QueuesDoor: Sendable {
                     try coordinator.configure(request.group) { $0.take(request.settings) }
                 )
             }
-        }
+        }.filtered { settings, caller in settings.filter(by: service.visibility(for: caller)) }
     }
 
     private var redeliver: Method<WireRedeliverRequest, WireRedeliverResponse> {
-        method("Redeliver", needs: { ($0.group, .read, [$0.topic]) }) {
+        method("Redeliver", needs: { ($0.group, .consume, [$0.topic]) }) {
             request, queues, call throws(Failure) in
             try Self.check(count: request.offsets.count)
             let id = try partition(request.partition, of: request.topic, in: image)
@@ -234,11 +232,13 @@ struct QueuesDoor: Sendable {
                 }
                 return description
             }
+        }.filtered { description, caller in
+            description.filter(by: service.visibility(for: caller))
         }
     }
 
     private var delete: Method<WireDeleteQueueRequest, WireDeleteQueueResponse> {
-        method("Delete", needs: { ($0.group, .delete, []) }) {
+        method("Delete", needs: { ($0.group, .administer, []) }) {
             request, queues, call throws(Failure) in
             try queues.change(call) { coordinator, _ throws(Failure) in
                 try coordinator.delete(request.group)
@@ -279,6 +279,16 @@ extension QueueSettings {
 }
 
 extension WireQueueSettings {
+    fileprivate static let hiddenTopic = "(hidden)"
+
+    /// Hides a dead-letter topic that the caller may not describe; an empty name would say that there is none.
+    fileprivate mutating func filter(by visibility: Visibility) {
+        guard !deadLetterTopic.isEmpty, !visibility.includes(.topic(deadLetterTopic)) else {
+            return
+        }
+        deadLetterTopic = Self.hiddenTopic
+    }
+
     fileprivate init(_ settings: QueueSettings) {
         self.init()
         start = settings.startsAtEnd.map { $0 ? .latest : .earliest } ?? .unspecified
@@ -306,6 +316,23 @@ extension WireAcquireResponse {
 }
 
 extension WireQueueDescription {
+    /// Leaves out the topics that the caller may not describe.
+    fileprivate mutating func filter(by visibility: Visibility) {
+        partitions = visibility.filter(partitions) { .topic($0.topic) }
+        blocked = visibility.filter(blocked) { .topic($0.topic) }
+        settings.filter(by: visibility)
+        // The details of this failure name the dead-letter topic, which may also be an earlier one.
+        guard
+            !visibility.includes(.cluster)
+                || settings.deadLetterTopic == WireQueueSettings.hiddenTopic
+        else { return }
+        for index in blocked.indices
+        where blocked[index].reason == QueueStatus.Reason.deadLetterFailure.rawValue {
+            blocked[index].message =
+                "dead letters cannot be written; ask an operator to run `millrace cluster health`"
+        }
+    }
+
     /// Without its partitions.
     fileprivate init(_ queue: Queue, named name: String) {
         self.init()

@@ -11,7 +11,7 @@ extension Router {
         ListOffsetsDoor.register(services.partitions, in: &self)
         SearchDoor.register(services.partitions, in: &self)
         DeleteRecordsDoor.register(services.partitions, in: &self)
-        ProducerIDsDoor.register(services.producerIDs, in: &self)
+        ProducerIDsDoor.register(services.transactions, in: &self)
         LogDirsDoor.register(services.logDirs, in: &self)
         ReplicaFetchDoor.register(services.replicaFetches, in: &self)
         GroupsDoor(groups: services.groups, partitions: services.partitions, peers: peers)

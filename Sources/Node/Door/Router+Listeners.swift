@@ -9,12 +9,12 @@ extension Router {
     /// For a broker with several listeners: what replicas and controllers say of brokers has the addresses for nodes,
     /// and clients are told those of the listener that they have come to.
     mutating func translateAddresses(
-        by metadata: BrokerMetadata, forwarder: ActiveControllerForwarder
+        by metadata: BrokerMetadata, cluster: ClusterService
     ) {
         let path = "/millrace.v1.Admin/DescribeCluster"
         unary(path) { (request: WireDescribeClusterRequest, context) in
-            var answer: WireDescribeClusterResponse = try await forwarder.call(
-                path, request, timeout: .seconds(5))
+            var answer: WireDescribeClusterResponse = try await cluster.send(
+                request, to: path, timeout: .seconds(5), for: context.caller)
             for (index, node) in answer.nodes.enumerated() {
                 guard
                     let broker = metadata.current.brokers[NodeID(node.id)]?.seen(by: context.caller)

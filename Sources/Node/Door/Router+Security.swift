@@ -8,23 +8,14 @@ extension Router {
     /// A call that would have to wait longer for a quota is refused, and its client sends it again.
     private static let longestQuotaWait = Duration.seconds(10)
 
-    /// Has each request checked as `MethodAccess` says.
-    mutating func checkAccess(by authorizer: Authorizer) {
-        intercept { path, _, handler in
-            guard case .checked(let check) = MethodAccess.of(path) else { return handler }
-            return { call in
-                do throws(Failure) {
-                    // The node that has passed a call on has checked it.
-                    if !call.caller.isNode || !call.isPassedOn {
-                        try check(
-                            MethodAccess.Asking(
-                                authorizer: authorizer, caller: call.caller, bytes: call.request,
-                                encoding: call.encoding))
-                    }
-                    handler(call)
-                } catch {
-                    call.fail(error)
-                }
+    /// Gives each call its `Grants`, by which it ends when its credential or a permission is revoked.
+    ///
+    /// Call this after `applyQuotas`, so that it also covers calls that wait for a quota.
+    mutating func watchRevocations(by security: NodeSecurity) {
+        intercept { _, _, handler in
+            { call in
+                if let grants = Grants(of: call.caller, security) { call.watch(grants) }
+                if !call.isClosed { handler(call) }
             }
         }
     }
@@ -52,9 +43,7 @@ extension Router {
             let kind: QuotaKind
             switch MethodAccess.of(path) {
             case .anybody, .nodes: return handler
-            // The stream of a group's member may bring records.
-            case .checked: kind = isStreaming ? .fetch : .requests
-            case .checkedByService(let quota): kind = quota
+            case .clients(let quota): kind = quota
             }
             return { call in
                 if call.caller.isNode || !knowsNodes && call.isPassedOn { return handler(call) }
@@ -97,5 +86,5 @@ extension Router {
 }
 
 extension ServerCall {
-    fileprivate var isPassedOn: Bool { header(BrokerPeers.passedOnHeader) != nil }
+    var isPassedOn: Bool { header(BrokerPeers.passedOnHeader) != nil }
 }

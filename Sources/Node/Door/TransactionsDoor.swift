@@ -18,7 +18,6 @@ struct TransactionsDoor: Sendable {
     let markers: MarkerRoute
     let peers: BrokerPeers
 
-    private var authorizer: Authorizer { transactions.authorizer }
     private var image: MetadataImage { transactions.coordinators.metadata.current }
 
     func register(in router: inout Router) {
@@ -54,7 +53,7 @@ struct TransactionsDoor: Sendable {
         CoordinatorMethod<CoordinatedTransactions, Request, Response>(
             path: Self.path + method, coordinators: transactions.coordinators, peers: peers
         ) { request, caller throws(Failure) in
-            try authorizer.require(.write, .transactionalID(id(request)), of: caller)
+            try transactions.authorize(.write(id: id(request)), of: caller)
             return id(request)
         } here: { request, _, call throws(Failure) in
             try here(request, call)
@@ -92,12 +91,10 @@ struct TransactionsDoor: Sendable {
         >(
             path: Self.path + "CommitOffsets", coordinators: markers.groups, peers: peers
         ) { request, caller throws(Failure) in
-            try authorizer.require(
-                .write, .transactionalID(request.producer.transactionalID), of: caller)
-            try authorizer.require(.read, .group(request.commit.group), of: caller)
-            for topic in Set(request.commit.offsets.map(\.topic)) {
-                try authorizer.require(.read, .topic(topic), of: caller)
-            }
+            try transactions.authorize(
+                .commitOffsets(
+                    id: request.producer.transactionalID, group: request.commit.group,
+                    topics: request.commit.offsets.map(\.topic)), of: caller)
             return request.commit.group
         } here: { request, _, call throws(Failure) in
             try commit(request, call)
@@ -143,11 +140,9 @@ struct TransactionsDoor: Sendable {
                 try call.decode(WireListTransactionsRequest.self),
                 call.answering { all in
                     WireListTransactionsResponse.with {
-                        $0.transactions = all.filter { described in
-                            authorizer.allows(
-                                .describe, .transactionalID(described.producer.transactionalID),
-                                to: call.caller)
-                        }.sorted { $0.producer.transactionalID < $1.producer.transactionalID }
+                        $0.transactions = visible(all, to: call.caller).sorted {
+                            $0.producer.transactionalID < $1.producer.transactionalID
+                        }
                     }
                 })
         }
@@ -165,11 +160,25 @@ struct TransactionsDoor: Sendable {
         }
         router.serve(Self.path + "AbortInPartition") { call throws(Failure) in
             let request = try call.decode(WireAbortInPartitionRequest.self)
+            try transactions.authorize(.abortInPartition, of: call.caller)
             let done: ServiceCall<Void> = call.answering { WireAbortTransactionResponse() }
             // The caller may alter the cluster, and all else is done in this broker's name.
             abort(
-                request,
+                request, visibility: transactions.visibility(for: call.caller),
                 done.part(as: .node(transactions), mayBePassedOn: true) { done.complete($0) })
+        }
+    }
+
+    /// Leaves out the transactions, topics and groups that the caller may not describe.
+    private func visible(
+        _ all: [WireTransactionDescription], to caller: Caller
+    ) -> [WireTransactionDescription] {
+        let visibility = transactions.visibility(for: caller)
+        return visibility.filter(all) { .transactionalID($0.producer.transactionalID) }.map {
+            var described = $0
+            described.partitions = visibility.filter($0.partitions) { .topic($0.topic) }
+            described.groups = visibility.filter($0.groups) { .group($0) }
+            return described
         }
     }
 
@@ -190,7 +199,9 @@ struct TransactionsDoor: Sendable {
     }
 
     /// Aborts a transaction in one partition, unless a coordinator is going to end it.
-    private func abort(_ request: WireAbortInPartitionRequest, _ call: ServiceCall<Void>) {
+    private func abort(
+        _ request: WireAbortInPartitionRequest, visibility: Visibility, _ call: ServiceCall<Void>
+    ) {
         let name = PartitionName(topic: request.topic, partition: request.partition)
         let found: ServiceCall<[ProducersRequest.Producer]> = call.step {
             producers throws(Failure) in
@@ -217,7 +228,9 @@ struct TransactionsDoor: Sendable {
                     {
                         throw Failure(
                             .invalidTransactionState,
-                            "the transaction is that of '\(owner)'; abort all of it: millrace transaction abort \(owner)"
+                            visibility.includes(.transactionalID(owner))
+                                ? "the transaction is that of '\(owner)'; abort all of it: millrace transaction abort \(owner)"
+                                : "a coordinator manages this transaction; ask a user who may see it to run: millrace transaction abort"
                         )
                     }
                     markers.write(marker, call)

@@ -8,13 +8,17 @@ internal import Telemetry
 enum MonitoringPages {
     /// - Parameter liveness: bad only if the process should be restarted.
     static func register(
-        _ monitor: any Monitor, in router: inout Router,
+        _ monitor: any Monitor, authorizer: Authorizer, in router: inout Router,
         liveness: @escaping @Sendable () -> HealthVerdict = { .good }
     ) {
         router.page("/healthz") { $0.respond(liveness()) }
-        register("/readyz", in: &router) { await monitor.readiness() }
-        register("/safe-to-stop", in: &router) { await monitor.safetyOfStop() }
+        router.page("/readyz") { call in respond(call) { await monitor.readiness() } }
+        router.page("/safe-to-stop") { call in
+            guard admit(call, by: authorizer) else { return }
+            respond(call) { await monitor.safetyOfStop() }
+        }
         router.page("/metrics") { call in
+            guard admit(call, by: authorizer) else { return }
             answer(call) {
                 var samples = MetricSamples()
                 await monitor.measure(into: &samples)
@@ -24,15 +28,23 @@ enum MonitoringPages {
         }
     }
 
-    private static func register(
-        _ path: String, in router: inout Router,
-        _ judge: @escaping @Sendable () async -> HealthVerdict
+    /// Fails the call if its caller may not describe the cluster, and returns whether it may.
+    private static func admit(_ call: ServerCall, by authorizer: Authorizer) -> Bool {
+        do throws(Failure) {
+            try authorizer.require(.describeCluster, of: call.caller)
+            return true
+        } catch {
+            call.fail(error)
+            return false
+        }
+    }
+
+    private static func respond(
+        _ call: ServerCall, _ judge: @escaping @Sendable () async -> HealthVerdict
     ) {
-        router.page(path) { call in
-            answer(call) {
-                let verdict = await judge()
-                return { call.respond(verdict) }
-            }
+        answer(call) {
+            let verdict = await judge()
+            return { call.respond(verdict) }
         }
     }
 

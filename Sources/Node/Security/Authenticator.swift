@@ -248,7 +248,7 @@ extension Authenticator: CallerCheck {
                     + "cluster.node.principals; \(caller.principal) is none")
             authorizer.audit.refused(caller, "denied", failure.message)
             throw failure
-        case .checked, .checkedByService:
+        case .clients:
             if mustSignIn(caller) {
                 throw Failure(
                     .saslAuthenticationFailed,

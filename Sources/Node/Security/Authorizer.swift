@@ -2,11 +2,12 @@ internal import Access
 internal import Configuration
 internal import Essentials
 internal import Groups
+internal import HashTreeCollections
 internal import Logging
 internal import Metadata
 internal import Synchronization
 
-/// Decides, for every door and service of a node, whether a caller may do something; usable on any thread.
+/// Decides, for every service of a node, whether a caller may do something; usable on any thread.
 ///
 /// The node that a client has called decides. What it passes on to others it asks for as a node, which may do everything.
 final class Authorizer: Sendable {
@@ -15,6 +16,7 @@ final class Authorizer: Sendable {
     let audit: AuditLog
     // A lock, because the control loop replaces the value that all loops read.
     private let published = Mutex<AccessImage?>(nil)
+    private let changeCount = Atomic(0)
 
     /// With the default configuration everybody may do everything.
     init(_ configuration: NodeConfiguration = .defaults, logger: Logger = Logger(label: "access")) {
@@ -30,43 +32,69 @@ final class Authorizer: Sendable {
     /// Older ones would let in who was removed, and refuse newer users with errors that clients take for final.
     var image: AccessImage? { published.withLock { $0 } }
 
-    func follow(_ image: AccessImage) { published.withLock { $0 = image } }
+    /// Increases whenever an earlier decision may have become wrong; constant unless ACLs are enforced.
+    ///
+    /// It increases after the image has changed, so it must be read before a decision is made.
+    var version: Int { changeCount.load(ordering: .acquiring) }
+
+    /// Publishes the newest image; on the control loop.
+    func follow(_ image: AccessImage) {
+        guard image != self.image else { return }
+        published.withLock { $0 = image }
+        if mode == .enforce { changeCount.add(1, ordering: .releasing) }
+    }
+
+    /// Whether requests can be decided yet.
+    var isReady: Bool { mode != .enforce || image != nil }
 
     static let notReady = Failure(
         status: .unavailable, code: .brokerNotAvailable,
         "this node has just started, and does not know its users and rules yet; try again in a moment",
         isUnprocessed: true)
 
+    /// Checks a permission, and records it in the caller's `Grants`.
+    ///
+    /// - Parameter isNamed: the caller has sent the resource's name. Otherwise the error contains the name only if
+    ///   the caller may describe the resource (X8).
     /// - Throws: the resource's `…_AUTHORIZATION_FAILED`, which the audit log is told of.
     func require(
-        _ operation: AccessOperation, _ resource: AccessResource, of caller: Caller
+        _ operation: AccessOperation, _ resource: AccessResource, isNamed: Bool = true,
+        of caller: Caller
     ) throws(Failure) {
-        try require(operation, AccessRule.Scope(resource), of: caller)
+        guard mode != .off else { return }
+        try require(.operation(operation, resource), isNamed: isNamed, of: caller)
     }
 
-    /// What `require` would throw.
-    func denial(
-        _ operation: AccessOperation, _ resource: AccessResource, of caller: Caller
-    ) -> Failure? {
-        do throws(Failure) {
-            try require(operation, resource, of: caller)
-            return nil
-        } catch {
-            return error
+    func require(_ permission: Permission, isNamed: Bool, of caller: Caller) throws(Failure) {
+        let version = version
+        switch permission {
+        case .operation(let operation, let resource):
+            try check(operation, AccessRule.Scope(resource), isNamed: isNamed, of: caller)
+        case .subscription(let pattern):
+            try check(pattern: pattern, of: caller)
         }
+        guard mode == .enforce, !caller.isNode else { return }
+        (caller.grants as? Grants)?.record(permission, at: version)
+    }
+
+    /// Authorizes an operation on a topic and looks the topic up; returns `nil` if it does not exist.
+    func topic(
+        _ reference: TopicReference, in image: MetadataImage, for operation: AccessOperation,
+        of caller: Caller
+    ) throws(Failure) -> TopicImage? {
+        guard reference.id != .zero else {
+            try require(operation, .topic(reference.name), of: caller)
+            return image.topic(named: reference.name)
+        }
+        guard let topic = image.topics[reference.id] else { return nil }
+        try require(operation, .topic(topic.name), isNamed: false, of: caller)
+        return topic
     }
 
     /// For lists, which leave out what the caller may not see: nothing is logged.
     func allows(_ operation: AccessOperation, _ resource: AccessResource, to caller: Caller) -> Bool
     {
         mode != .enforce || rulesAllow(operation, resource, to: caller)
-    }
-
-    /// A bit for each operation that the caller may do, as Kafka's protocol tells it (KIP-430).
-    func operations(on resource: AccessResource, of caller: Caller) -> Int32 {
-        resource.kind.operations.reduce(0) { bits, operation in
-            allows(operation, resource, to: caller) ? bits | 1 << Int32(operation.rawValue) : bits
-        }
     }
 
     /// A topic may be made by a rule about it, or by one about the cluster.
@@ -88,33 +116,26 @@ final class Authorizer: Sendable {
     /// A member learns the names of the topics that it is given, also of those that are made later.
     ///
     /// So a pattern needs a rule about all names that begin as it does, and no narrower rule may hide one of them.
-    func requireSubscription(to topics: [String], pattern: String, of caller: Caller)
-        throws(Failure)
-    {
-        guard mode != .off else { return }
-        for topic in topics { try require(.describe, .topic(topic), of: caller) }
-        guard !pattern.isEmpty else { return }
+    private func check(pattern: String, of caller: Caller) throws(Failure) {
         let expression = try TopicPattern(pattern)
         let prefix = expression.commonPrefix
         let scope = AccessRule.Scope(
             .topic(prefix.isEmpty ? "*" : prefix), isPrefix: !prefix.isEmpty)
-        try require(.describe, scope, of: caller)
+        try check(.describe, scope, isNamed: true, of: caller)
         guard !caller.isNode, let image else { return }
         let hiding = policy.denial(
             of: .describe, onTopicsUnder: prefix, user: caller.principal.name, host: caller.host,
             in: image, where: { !InternalTopics.contains($0) && expression.matches($0) })
         guard let hiding else { return }
         // The caller is not told the name, which is what the rule hides.
-        try refuse(
-            caller, .topic,
-            "\(caller.principal) may not describe all topics that '\(pattern.shortened)' can match",
-            hiding)
+        let denied =
+            "\(caller.principal) may not describe all topics that '\(pattern.shortened)' can match"
+        try refuse(caller, .topic, denied, hiding, redacted: denied)
     }
 
-    private func require(
-        _ operation: AccessOperation, _ scope: AccessRule.Scope, of caller: Caller
+    private func check(
+        _ operation: AccessOperation, _ scope: AccessRule.Scope, isNamed: Bool, of caller: Caller
     ) throws(Failure) {
-        guard mode != .off else { return }
         guard let verdict = verdict(operation, scope, caller) else {
             if mode == .enforce { throw Self.notReady }
             return
@@ -123,22 +144,34 @@ final class Authorizer: Sendable {
         let denied =
             "\(caller.principal) may not \(operation.name) \(scope.resource)"
             + (scope.isPrefix ? " and all that begin so" : "")
-        try refuse(caller, scope.resource.kind, denied, verdict)
+        let kind = scope.resource.kind
+        let isHidden =
+            !isNamed && kind != .cluster && !rulesAllow(.describe, scope.resource, to: caller)
+        try refuse(
+            caller, kind, denied, verdict,
+            redacted: isHidden
+                ? "\(caller.principal) may not \(operation.name) a \(kind.name) that this request involves"
+                : nil)
     }
 
     /// Tells the audit log of a denial, and throws it if rules are enforced.
+    ///
+    /// - Parameter redacted: what the caller is told in place of `denied` and the verdict, if those have a hidden name.
     private func refuse(
         _ caller: Caller, _ kind: AccessResource.Kind, _ denied: String,
-        _ verdict: AccessPolicy.Verdict
+        _ verdict: AccessPolicy.Verdict, redacted: String? = nil
     ) throws(Failure) {
+        // The audit log keeps the caller for longer than the request lasts.
+        let caller = caller.withoutGrants
         audit.refused(
             caller, mode == .enforce ? "denied" : "would be denied", "\(denied): \(verdict.reason)")
         guard mode == .enforce else { return }
         throw Failure(
             kind.denial,
-            rulesAllow(.describe, .cluster, to: caller)
+            redacted == nil && rulesAllow(.describe, .cluster, to: caller)
                 ? "\(denied): \(verdict.reason)"
-                : "\(denied); ask an operator, who finds the missing rule in the audit log")
+                : "\(redacted ?? denied); ask an operator, who finds the missing rule in the audit log"
+        )
     }
 
     private func rulesAllow(
@@ -155,4 +188,10 @@ final class Authorizer: Sendable {
         if caller.isNode || policy.superUsers.contains(user) { return .superUser }
         return image.map { policy.decide(operation, scope, user: user, host: caller.host, in: $0) }
     }
+}
+
+/// A topic as a request refers to it: by its id, unless that is zero.
+struct TopicReference: Hashable, Sendable {
+    var name = ""
+    var id = TopicID.zero
 }

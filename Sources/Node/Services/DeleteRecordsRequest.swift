@@ -18,7 +18,9 @@ struct DeleteRecordsRequest: PartitionRequest {
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<Offset>
     ) {
         replica.eventLoop.runNow {
-            replica.deleteRecords(before: before, timeout: timeout) { call.complete($0) }
+            replica.deleteRecords(before: before, timeout: min(timeout, .maxRequestWait)) {
+                call.complete($0)
+            }
         }
     }
 

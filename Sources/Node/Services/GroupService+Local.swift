@@ -1,6 +1,7 @@
-internal import Access
+internal import Coordination
 internal import Essentials
 internal import Groups
+internal import NIOCore
 
 /// What this broker does for clients that find coordinators themselves: it serves the groups that it coordinates, and
 /// passes nothing on.
@@ -12,15 +13,10 @@ extension GroupService {
     }
 
     /// Hands the call to the group's coordinator if that is here; else the caller hears who it is.
-    ///
-    /// - Parameter operation: what the caller has to be allowed to do with the group.
     func serveHere<Answer>(
-        _ operation: AccessOperation, _ group: String, _ call: ServiceCall<Answer>,
+        _ operation: GroupOperation, _ group: String, _ call: ServiceCall<Answer>,
         _ serve: @escaping (GroupPartition, ServiceCall<Answer>) -> Void
     ) {
-        if let denial = authorizer.denial(operation, .group(group), of: call.caller) {
-            return call.fail(denial)
-        }
         let search = ServiceCall<Coordinator>(
             from: call.caller, on: call.eventLoop, deadline: call.deadline
         ) { result in
@@ -32,14 +28,14 @@ extension GroupService {
             }
         }
         call.whenCancelled { search.cancel() }
-        coordinators.find(group, search)
+        findCoordinator(for: GroupAccess(operation, group), search)
     }
 
     /// The same for several groups, whose answers come at once and in their order.
     ///
     /// - Parameter serve: is called with the place of each group in the list.
     func serveAllHere<Answer>(
-        _ operation: AccessOperation, _ groups: [String],
+        _ operation: GroupOperation, _ groups: [String],
         _ call: ServiceCall<[Result<Answer, Failure>]>,
         _ serve: @escaping (Int, GroupPartition, ServiceCall<Answer>) -> Void
     ) {
@@ -53,6 +49,45 @@ extension GroupService {
         for (index, part) in parts.enumerated() {
             serveHere(operation, groups[index], part) { partition, part in
                 serve(index, partition, part)
+            }
+        }
+    }
+
+    /// Serves a JoinGroup or SyncGroup request, which waits for the other members.
+    ///
+    /// Clients choose the rebalance timeout, which may be weeks. The rebalance may take that long, but the request does
+    /// not: the member is told to join again.
+    func awaitRebalance(
+        of group: String, naming topics: @autoclosure () -> [String],
+        _ call: ServiceCall<GroupAnswer>, _ input: @escaping @Sendable (CallNumber) -> GroupInput
+    ) {
+        do throws(Failure) {
+            try authorize(classicTopics: topics(), in: group, of: call.caller)
+        } catch {
+            return call.fail(error)
+        }
+        // Longer than the default of max.poll.interval.ms, which is the rebalance timeout of most clients.
+        let timer = call.eventLoop.scheduleTask(in: TimeAmount(Duration.maxRequestWait * 2)) {
+            call.abort(
+                Failure(.rebalanceInProgress, "the group is still rebalancing; join again"))
+        }
+        let part: ServiceCall<GroupAnswer> = call.part { result in
+            timer.cancel()
+            call.complete(result)
+        }
+        call.whenCancelled {
+            timer.cancel()
+            part.cancel()
+        }
+        serveHere(.participate, group, part) { partition, part in partition.perform(part, input) }
+    }
+
+    /// Serves a heartbeat of KIP-848.
+    func heartbeat(_ member: MemberHeartbeat, _ call: ServiceCall<GroupAnswer>) {
+        serveHere(.participate, member.group, call) { [self] partition, call in
+            partition.serve(call) { [self] groups throws(Failure) in
+                try authorize(member, at: groups.coordinator, of: call.caller)
+                try groups.perform(call) { .heartbeat(member, $0) }
             }
         }
     }

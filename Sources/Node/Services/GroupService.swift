@@ -1,5 +1,8 @@
 internal import Access
+internal import Configuration
 internal import Essentials
+internal import Groups
+internal import HashTreeCollections
 internal import Metadata
 
 /// What this broker does for consumer groups.
@@ -7,7 +10,7 @@ final class GroupService: Sendable {
     typealias Coordinator = Coordinators<CoordinatedGroups>.Place
 
     let coordinators: Coordinators<CoordinatedGroups>
-    let authorizer: Authorizer
+    private let authorizer: Authorizer
     /// The streams of members that clients have opened to this broker.
     let memberStreams = OpenStreams()
 
@@ -20,6 +23,104 @@ final class GroupService: Sendable {
     var metadata: BrokerMetadata { coordinators.metadata }
     /// Who leads each partition of `__consumer_offsets`, by number; `nil` where nobody does.
     var leaders: [NodeID?] { coordinators.leaders }
+
+    /// Authorizes a request, and responds with the group's coordinator; on the caller's event loop.
+    func findCoordinator(for access: GroupAccess, _ call: ServiceCall<Coordinator>) {
+        do throws(Failure) {
+            try authorize(access, of: call.caller)
+            coordinators.find(access.group, call)
+        } catch {
+            call.fail(error)
+        }
+    }
+
+    // MARK: Authorization
+
+    func authorize(_ access: GroupAccess, of caller: Caller) throws(Failure) {
+        try authorizer.require(access, in: metadata.current, of: caller)
+    }
+
+    /// Authorizes one topic of a request that reports errors per topic, and returns its id.
+    func topic(
+        _ reference: TopicReference, in image: MetadataImage, for operation: GroupOperation,
+        of caller: Caller
+    ) -> Result<TopicID, Failure> {
+        authorizer.topic(reference, in: image, for: operation, of: caller).map(\.id)
+    }
+
+    /// Checks the topics in the opaque data of the classic protocol, which is parsed only if authorization is on.
+    func authorize(
+        classicTopics topics: @autoclosure () -> [String], in group: String, of caller: Caller
+    ) throws(Failure) {
+        guard authorizer.mode != .off else { return }
+        try authorize(GroupAccess(.participate, group, topics: topics()), of: caller)
+    }
+
+    /// Checks a heartbeat against the member's whole subscription, of which it carries only the changes.
+    func authorize(
+        _ heartbeat: MemberHeartbeat, at coordinator: GroupCoordinator, of caller: Caller
+    ) throws(Failure) {
+        // A member may always leave.
+        guard authorizer.mode != .off, heartbeat.epoch >= MemberHeartbeat.joining else { return }
+        let subscription = coordinator.subscription(after: heartbeat)
+        for topic in subscription.topics {
+            try authorizer.require(
+                GroupOperation.participate.onTopics, .topic(topic),
+                isNamed: heartbeat.topics != nil, of: caller)
+        }
+        guard !subscription.pattern.isEmpty else { return }
+        try authorizer.require(
+            .subscription(pattern: subscription.pattern), isNamed: true, of: caller)
+    }
+
+    /// Checks the topics of an assignment, before a member's stream delivers it.
+    ///
+    /// From then on the stream depends on these topics. It no longer depends on the subscription that it was opened
+    /// with, which the member may change through any other broker.
+    func authorize(
+        _ operation: GroupOperation, assigned topics: [String], in group: String, of caller: Caller
+    ) throws(Failure) {
+        guard authorizer.mode != .off else { return }
+        (caller.grants as? Grants)?.removeAll()
+        try authorize(GroupAccess(operation, group), of: caller)
+        for topic in Set(topics).sorted() {
+            // A member that loses the permission to read must not keep the partitions from others.
+            let reads = authorizer.allows(.read, .topic(topic), to: caller)
+            try authorizer.require(
+                reads ? .read : operation.onTopics, .topic(topic), isNamed: false, of: caller)
+        }
+    }
+
+    /// Checks that the caller may learn of topics that other members use, where they cannot be left out.
+    func authorize(disclosureOf topics: @autoclosure () -> [String], to caller: Caller)
+        throws(Failure)
+    {
+        guard authorizer.mode != .off else { return }
+        for topic in Set(topics()).sorted() {
+            try authorizer.require(
+                .describe, .topic(topic), isNamed: false, of: caller.withoutGrants)
+        }
+    }
+
+    /// Describes a group for Kafka's protocol; returns `nil` if it does not exist.
+    ///
+    /// As in Kafka, a group of KIP-848 is described only if all its topics may be, and the data of a classic group
+    /// is opaque.
+    func describe(_ group: String, at coordinator: GroupCoordinator, for caller: Caller)
+        throws(Failure) -> GroupDescription?
+    {
+        let description = coordinator.describe(group)
+        guard let description, description.summary.protocol == .consumer else { return description }
+        let image = metadata.current
+        try authorize(
+            disclosureOf: description.members.flatMap { member -> [String] in
+                let ids = Set((member.assigned + member.target).map(\.topic))
+                return member.topics + ids.compactMap { image.topics[$0]?.name }
+            }, to: caller)
+        return description
+    }
+
+    func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
 
     /// Whether a list of groups tells the caller of this one.
     func isListed(_ group: String, for caller: Caller) -> Bool {

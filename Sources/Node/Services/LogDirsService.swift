@@ -14,13 +14,39 @@ struct LogDirsService: Sendable {
     let local: NodeID
     let metadata: BrokerMetadata
     let replicas: ReplicaManager
+    var authorizer = Authorizer()
+
+    /// Fails the call if its caller may not perform the operation, and returns whether it may.
+    private func admit<Answer>(_ call: ServiceCall<Answer>, to operation: AdminOperation) -> Bool {
+        do throws(Failure) {
+            try authorizer.require(operation, of: call.caller)
+            return true
+        } catch {
+            call.fail(error)
+            return false
+        }
+    }
 
     // MARK: Moving
 
-    /// Begins to copy a log to another log directory.
+    /// Begins to copy logs to other log directories, and returns for each move why it was refused.
     ///
     /// - Parameter bytesPerSecond: how fast at most; 0 for no limit.
-    func begin(_ move: Move, bytesPerSecond: Int) throws(Failure) {
+    func begin(_ moves: [Move], bytesPerSecond: Int, for caller: Caller) throws(Failure)
+        -> [Failure?]
+    {
+        try authorizer.require(.alterCluster, of: caller)
+        return moves.map { move in
+            do throws(Failure) {
+                try begin(move, bytesPerSecond: bytesPerSecond)
+                return nil
+            } catch {
+                return error
+            }
+        }
+    }
+
+    private func begin(_ move: Move, bytesPerSecond: Int) throws(Failure) {
         let (topic, partition) = (move.partition.topic, move.partition.partition)
         guard let replica = replicas.replica(topic: topic, partition: partition) else {
             throw Failure(
@@ -49,6 +75,7 @@ struct LogDirsService: Sendable {
 
     /// Puts a log that was set aside in the place of the partition's present one.
     func useStray(named name: String, _ call: ServiceCall<Void>) {
+        guard admit(call, to: .alterCluster) else { return }
         replicas.useStray(named: name).whenComplete { result in
             call.complete(
                 result.mapError { $0 as? Failure ?? Failure(.unknownServerError, "\($0)") })
@@ -57,6 +84,7 @@ struct LogDirsService: Sendable {
 
     /// Answers with the names of those that were there.
     func deleteStrays(named names: Set<String>, _ call: ServiceCall<[String]>) {
+        guard admit(call, to: .alterCluster) else { return }
         let image = metadata.current
         for name in names.sorted() {
             guard let stray = replicas.disks.stray(named: name)?.stray, image.mayNeed(stray) else {
@@ -79,6 +107,7 @@ struct LogDirsService: Sendable {
 
     /// - Parameter topics: only these; all if empty.
     func describe(topics: Set<String>, _ call: ServiceCall<LogDirsDescription>) {
+        guard admit(call, to: .describeCluster) else { return }
         let status = replicas.cleaner.status
         let wanted = replicas.allReplicas.filter { topics.isEmpty || topics.contains($0.topic) }
         let logs = replicas.shards.map { shard in

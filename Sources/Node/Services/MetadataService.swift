@@ -26,9 +26,13 @@ struct MetadataService: Sendable {
             brokers: image.servingBrokers(for: caller))
         if let topics {
             for name in topics.withoutRepetition(by: { $0 }) {
-                let denial = authorizer.denial(.describe, .topic(name), of: caller)
-                description.denials[name] = denial
-                description.topics.append((name, denial == nil ? image.topic(named: name) : nil))
+                do throws(Failure) {
+                    let found = try topic(TopicReference(name: name), in: image, for: caller)
+                    description.topics.append((name, found))
+                } catch {
+                    description.denials[name] = error
+                    description.topics.append((name, nil))
+                }
             }
         } else {
             description.topics = visibleTopics(in: image, for: caller).map {
@@ -37,6 +41,15 @@ struct MetadataService: Sendable {
         }
         return description
     }
+
+    /// Looks up a topic that the caller may describe; returns `nil` if it does not exist.
+    func topic(
+        _ reference: TopicReference, in image: MetadataImage, for caller: Caller
+    ) throws(Failure) -> TopicImage? {
+        try authorizer.topic(reference, in: image, for: .describe, of: caller)
+    }
+
+    func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
 
     /// The topics that the caller may know of, by name.
     func visibleTopics(in image: MetadataImage, for caller: Caller) -> [TopicImage] {

@@ -16,11 +16,13 @@ struct NodeService: Sendable {
     let checks: BrokerChecks
     let lifecycle: BrokerLifecycle
     let queues: QueueRegistry
+    let authorizer: Authorizer
     /// The quorum as this broker sees it.
     let quorum: @Sendable () async throws -> QuorumView
 
-    func describe() async throws -> NodeDescription {
-        NodeDescription(
+    func describe(for caller: Caller) async throws -> NodeDescription {
+        try authorizer.require(.describeCluster, of: caller)
+        return NodeDescription(
             clusterID: clusterID, id: local, quorum: try await quorum(), image: metadata.current,
             problems: try await checks.problems() + problems, disks: try await disks())
     }

@@ -19,6 +19,9 @@ protocol PartitionRequest: Sendable {
 
     var partition: PartitionName { get }
 
+    /// The transactional id that the caller has to be allowed to write with, if any.
+    var transactionalID: String? { get }
+
     /// A replica here that follows serves it as well as the leader.
     var isForFollowers: Bool { get }
 
@@ -33,6 +36,7 @@ protocol PartitionRequest: Sendable {
 
 extension PartitionRequest {
     var isForFollowers: Bool { false }
+    var transactionalID: String? { nil }
 
     /// It changes what is in the partition, which clients may not do to internal topics.
     static var changesRecords: Bool { operation == .write || operation == .delete }

@@ -9,7 +9,7 @@ final class PartitionService: Sendable {
     let local: NodeID
     let metadata: BrokerMetadata
     let replicas: ReplicaManager
-    let authorizer: Authorizer
+    private let authorizer: Authorizer
     /// What this broker knows of its own place, at any time.
     let standing: @Sendable () -> BrokerStanding
     /// Confirms that records may be written in a transaction; without it none are.
@@ -72,8 +72,21 @@ final class PartitionService: Sendable {
     /// Refuses what the access rules do not allow, before the caller learns whether there is such a topic.
     func authorize<Request: PartitionRequest>(_ request: Request, of caller: Caller) throws(Failure)
     {
-        try authorizer.require(Request.operation, .topic(request.partition.topic), of: caller)
+        if let id = request.transactionalID {
+            try authorizer.require(.write, .transactionalID(id), of: caller)
+        }
+        try authorize(Request.self, on: request.partition.topic, of: caller)
     }
+
+    /// Checks the permission that requests of this type need on a topic.
+    func authorize<Request: PartitionRequest>(
+        _ type: Request.Type, on topic: String, of caller: Caller
+    ) throws(Failure) {
+        try authorizer.require(Request.operation, .topic(topic), of: caller)
+    }
+
+    /// Changes whenever `authorize` may decide differently than before.
+    var accessVersion: Int { authorizer.version }
 
     /// Performs requests to any number of partitions as one call.
     ///
@@ -96,7 +109,8 @@ final class PartitionService: Sendable {
     /// The replica here that serves the request, for somebody who makes it again and again.
     ///
     /// - Throws: who leads, if that is another broker.
-    func replica(for request: some PartitionRequest) throws(Failure) -> Replica {
+    func replica(for request: some PartitionRequest, of caller: Caller) throws(Failure) -> Replica {
+        try authorize(request, of: caller)
         let image = metadata.current
         switch try route(request, in: image) {
         case .here(let replica): return replica

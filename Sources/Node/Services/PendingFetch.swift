@@ -46,7 +46,6 @@ final class PendingFetch: @unchecked Sendable {
         case position
     }
 
-    private static let longestWait = Duration.seconds(300)
     /// How long a follower may take to hear of what its reader has read elsewhere.
     ///
     /// It is milliseconds as a rule.
@@ -66,7 +65,7 @@ final class PendingFetch: @unchecked Sendable {
         self.request = request
         self.maxBytes = maxBytes
         lastRead = LastRead(request)
-        maxWait = waitsForever ? nil : min(max(.zero, request.maxWait), Self.longestWait)
+        maxWait = waitsForever ? nil : min(max(.zero, request.maxWait), .maxRequestWait)
         self.owner = owner
         self.standing = standing
         self.completion = completion

@@ -19,6 +19,8 @@ struct ProduceRequest: PartitionRequest {
     var timeout = defaultTimeout
     var terms = WriteTerms()
 
+    var transactionalID: String? { terms.transactionalID }
+
     func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<ProduceOutcome>
     ) {
@@ -26,7 +28,6 @@ struct ProduceRequest: PartitionRequest {
             return replica.eventLoop.runNow { append(to: replica, call) }
         }
         do throws(Failure) {
-            try service.authorizer.require(.write, .transactionalID(id), of: call.caller)
             guard acks == .all else {
                 throw Failure(.invalidRequiredAcks, "records of a transaction need acks=all")
             }
@@ -64,7 +65,8 @@ struct ProduceRequest: PartitionRequest {
 
     private func append(to replica: Replica, _ call: ServiceCall<ProduceOutcome>) {
         replica.produce(
-            batches, from: call.caller.connection, acks: acks, timeout: timeout, terms: terms,
+            batches, from: call.caller.connection, acks: acks,
+            timeout: min(timeout, .maxRequestWait), terms: terms,
             onTicket: { ticket in call.whenCancelled { ticket.cancel() } }
         ) { call.complete($0) }
     }

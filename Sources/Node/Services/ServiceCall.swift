@@ -91,6 +91,18 @@ final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
         self.onCancel = nil
         onCancel?()
     }
+
+    /// Cancels the work, and completes the call with `error`.
+    func abort(_ error: Failure) {
+        let completion = completion
+        cancel()
+        completion?(.failure(error))
+    }
+}
+
+extension Duration {
+    /// The longest that a request waits for records, replicas or a controller, whatever timeout it specifies.
+    static let maxRequestWait = Duration.seconds(300)
 }
 
 /// Calls that a service makes to answer one; each is cancelled with it, until the next one is made.

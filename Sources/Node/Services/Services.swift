@@ -3,11 +3,11 @@ struct Services: Sendable {
     var metadata: MetadataService
     var node: NodeService
     var partitions: PartitionService
-    var producerIDs: ProducerIDs
+    var cluster: ClusterService
     var logDirs: LogDirsService
     var replicaFetches: ReplicaFetchService
     var groups: GroupService
     var transactions: TransactionService
     var markers: MarkerRoute
-    var queues: Coordinators<CoordinatedQueues>
+    var queues: ShareGroupService
 }

@@ -6,10 +6,22 @@ internal import Metadata
 internal import NIOCore
 internal import Transactions
 
+/// Something that clients do with a transactional id.
+enum TransactionOperation: Sendable {
+    /// Initializes a producer, adds to its transaction, or ends it.
+    case write(id: String)
+    /// Commits offsets in a transaction; the whole request is denied if one of `topics` is.
+    case commitOffsets(id: String, group: String, topics: [String] = [])
+    /// Describes a transaction, or finds its coordinator.
+    case describe(id: String)
+    /// Aborts a transaction in one partition, without its coordinator.
+    case abortInPartition
+}
+
 /// What this broker does for producers with transactions; each function on the caller's event loop.
 final class TransactionService: Sendable {
     let coordinators: Coordinators<CoordinatedTransactions>
-    let authorizer: Authorizer
+    private let authorizer: Authorizer
     private let groups: Coordinators<CoordinatedGroups>
     private let producerIDs: ProducerIDs
     private let peers: any TransactionPeers
@@ -26,13 +38,76 @@ final class TransactionService: Sendable {
         self.authorizer = authorizer
     }
 
+    // MARK: Authorization
+
+    func authorize(_ operation: TransactionOperation, of caller: Caller) throws(Failure) {
+        switch operation {
+        case .write(let id):
+            try authorizer.require(.write, .transactionalID(id), of: caller)
+        case .commitOffsets(let id, let group, let topics):
+            try authorize(.write(id: id), of: caller)
+            try authorizer.require(
+                GroupAccess(.consume, group, topics: topics), in: groups.metadata.current,
+                of: caller)
+        case .describe(let id):
+            try authorizer.require(.describe, .transactionalID(id), of: caller)
+        case .abortInPartition:
+            try authorizer.require(.alterCluster, of: caller)
+        }
+    }
+
+    /// Returns the error that `authorize` would throw.
+    func denial(_ operation: TransactionOperation, of caller: Caller) -> Failure? {
+        do throws(Failure) {
+            try authorize(operation, of: caller)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+
+    // MARK: For clients
+
+    /// Returns the id for a new idempotent producer without transactions; on any thread.
+    func newProducerID(for caller: Caller) async throws -> Int64 {
+        try authorizer.requireProducerID(of: caller)
+        return try await producerIDs.next()
+    }
+
+    /// Responds with the state of a transactional id, if this broker coordinates it.
+    func describe(_ id: String, _ call: ServiceCall<Transaction>) {
+        if let denial = denial(.describe(id: id), of: call.caller) { return call.fail(denial) }
+        coordinators.serve(id, call) { state in
+            state.log.answer(call) { () throws(Failure) in
+                guard let transaction = state.coordinator.transactions[id] else {
+                    throw Failure(.transactionalIDNotFound, "there is no transactional id '\(id)'")
+                }
+                return transaction
+            }
+        }
+    }
+
+    /// Adds a group to the transaction, so that the producer can commit offsets for it.
+    func add(
+        group: String, by producer: ProducerEpoch, for id: String,
+        _ call: ServiceCall<TransactionAnswer>
+    ) {
+        do throws(Failure) {
+            try authorize(.commitOffsets(id: id, group: group), of: call.caller)
+            try checkGroupName(group)
+            perform(.add([.group(group)], by: producer), for: id, call)
+        } catch {
+            call.fail(error)
+        }
+    }
+
     /// Has the coordinator answer, if that is this broker; else the caller hears who it is.
     func perform(
         _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionAnswer>
     ) {
-        if let denial = authorizer.denial(.write, .transactionalID(id), of: call.caller) {
-            return call.fail(denial)
-        }
+        if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
         coordinators.serve(id, call) { state throws(Failure) in
             try state.perform(request, for: id, call)
         }
@@ -64,9 +139,7 @@ final class TransactionService: Sendable {
     private func withSpareID(
         for id: String, _ call: ServiceCall<TransactionAnswer>, _ next: @escaping (Int64) -> Void
     ) {
-        if let denial = authorizer.denial(.write, .transactionalID(id), of: call.caller) {
-            return call.fail(denial)
-        }
+        if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
         let spare: ServiceCall<Int64> = call.step { next($0) }
         Task {
             do {
@@ -99,9 +172,7 @@ final class TransactionService: Sendable {
         _ request: OffsetCommitRequest, by producer: ProducerEpoch, of id: String, adds: Bool,
         _ call: ServiceCall<GroupAnswer>
     ) {
-        if let denial = authorizer.denial(.write, .transactionalID(id), of: call.caller)
-            ?? authorizer.denial(.read, .group(request.group), of: call.caller)
-        {
+        if let denial = denial(.commitOffsets(id: id, group: request.group), of: call.caller) {
             return call.fail(denial)
         }
         let entry = TransactionGate.Entry(

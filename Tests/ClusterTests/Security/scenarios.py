@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import confluent_kafka
@@ -30,6 +31,14 @@ def send(settings, topic="t", values=(b"x",)):
         producer.produce(topic, value, on_delivery=lambda error, _: error and errors.append(error.name()))
     assert producer.flush(60) == 0
     return errors
+
+
+def is_closed(connection):
+    """Waits until the broker closes a connection on which the client sends nothing."""
+    try:
+        return connection.recv(1) == b""
+    except (ConnectionError, ssl.SSLError):
+        return True
 
 
 def nothing_is_served_that_is_not_allowed(binary):
@@ -156,12 +165,51 @@ def every_way_to_sign_in_works_until_it_is_taken_away(binary):
         cluster.run("user alter alice --password", text="new\n")
         cluster.run("produce t", text="afterwards\n")
         assert b"afterwards" not in stream.read()
-        assert contract.KAFKA["ListGroups"].ask(connection, 0) is None
+        assert is_closed(connection)
         assert cluster.call("Broker/Produce", RECORD, basic("alice"))[0] == 401
         assert cluster.call("Broker/Produce", RECORD, basic("alice", "new"))[0] == 200
         cluster.run("user delete alice")
         assert cluster.call("Broker/Produce", RECORD, basic("alice", "new"))[0] == 401
         assert "alice-password" not in cluster.log() and "a-secret-of" not in cluster.log()
+
+
+def what_waits_ends_with_its_access(binary):
+    with SecuredCluster(binary) as cluster:
+        for topic in ("t", "hidden"):
+            cluster.run(f"topic create {topic} --partitions 1")
+        cluster.add_user("alice", "--allow read --topic t --group q")
+        leader = json.loads(cluster.run("topic describe t --output json"))["partitions"][0]["leader"]
+
+        # A stream and an idle Kafka connection end when their token expires.
+        token = cluster.issuer.token("alice", exp=time.time() + 3)
+        connection = cluster.connect("SASL_SSL")
+        contract.KAFKA["SaslHandshake"].ask(connection, 1, mechanism="OAUTHBEARER")
+        contract.KAFKA["SaslAuthenticate"].ask(
+            connection, 1, authBytes=f"n,,\1auth=Bearer {token}\1\1")
+        stream = cluster.open("Broker/FetchStream", {"topic": "t"}, "Bearer " + token, node=leader)
+        assert b'"error"' in stream.read() or stream.status == 401
+        assert is_closed(connection)
+
+        # A share group's description hides its dead-letter topic.
+        settings = {"group": "q", "settings": {"deadLetterTopic": "hidden"}}
+        assert cluster.call("Queues/Configure", settings, None, "SSL", 1, "admin")[0] == 200
+        for method, body in ("Queues/Describe", {"group": "q"}), ("Queues/List", {}):
+            status, text = cluster.call(method, body, basic("alice"))
+            assert status == 200 and '"q"' in text and '"hidden"' not in text, text
+
+        with ThreadPoolExecutor() as pool:
+            waiting = pool.submit(
+                cluster.call, "Queues/Acquire",
+                {"group": "q", "worker": "w", "topics": ["t"], "maxWaitMs": 2**31 - 1}, basic("alice"))
+            eventually("the worker waits", lambda: '"w"' in cluster.call(
+                "Queues/Describe", {"group": "q"}, basic("alice"))[1])
+            cluster.run("acl delete --user alice --allow read --topic t")
+            assert waiting.result()[0] == 403
+
+        # A user who changes their own password gets the response.
+        cluster.run("acl add --user alice --allow alter --cluster")
+        cluster.run("user alter alice --password", "alice", "new\n")
+        assert cluster.call("Broker/Metadata", {}, basic("alice", "new"))[0] == 200
 
 
 def rules_decide_and_denials_explain(binary):

@@ -7,14 +7,19 @@ internal import RPC
 extension GroupsDoor {
     /// Makes the client a member for as long as its stream is open.
     func join(_ request: WireJoinGroupRequest, _ call: ServerCall) {
-        findCoordinator(of: request.group, for: call) { coordinator throws(Failure) in
+        let access = GroupAccess(
+            .participate, request.group, topics: request.topics, pattern: request.topicPattern)
+        findCoordinator(for: access, call) { coordinator throws(Failure) in
             let records =
                 request.hasRecords
                 ? MemberRecords(
                     request.records, near: !request.rack.isEmpty, for: call, partitions: partitions)
                 : nil
             let member = MemberConnection(
-                call, records: records, streams: groups.memberStreams, metadata: groups.metadata)
+                call, group: request.group, records: records, groups: groups
+            ) { [group = request.group, isStatic = !request.instanceID.isEmpty] member in
+                if isStatic { remove(member, from: group, on: call.eventLoop) }
+            }
             switch coordinator {
             case .here(let partition):
                 member.join(
@@ -25,6 +30,22 @@ extension GroupsDoor {
                 // This broker reads the member's records itself, so the coordinator is not asked for them.
                 request.clearRecords()
                 try member.join(request, at: broker, by: peers)
+            }
+        }
+    }
+
+    /// Removes a static member, whose partitions would otherwise stay reserved for a session.
+    ///
+    /// If that fails, the member is removed when its session expires.
+    private func remove(_ member: String, from group: String, on eventLoop: any EventLoop) {
+        let call = ServiceCall<GroupAnswer>(node: groups, on: eventLoop) { _ in }
+        groups.coordinators.serve(group, call) { state throws(Failure) in
+            try state.perform(call) { .leave(group: group, member: member, instance: nil, $0) }
+        } elsewhere: { broker, call in
+            var request = WireLeaveGroupRequest()
+            (request.group, request.memberID) = (group, member)
+            peers.send(request, to: broker, Self.path + "Leave", timeout: .seconds(10), for: call) {
+                (_: WireLeaveGroupResponse) in GroupAnswer.done
             }
         }
     }

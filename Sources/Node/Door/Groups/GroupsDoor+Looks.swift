@@ -1,3 +1,4 @@
+internal import Access
 internal import Essentials
 internal import Groups
 internal import HashTreeCollections
@@ -88,7 +89,7 @@ extension GroupsDoor {
     /// A call to a service that is one of several which `call` needs; it may go to another broker, even if
     /// `call` has come from one.
     ///
-    /// This broker asks in its own name: whoever may see a group may see how far behind it is.
+    /// This broker asks in its own name, because the call has been authorized already.
     func part<Answer>(
         of call: ServerCall, completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {
@@ -101,21 +102,19 @@ extension GroupsDoor {
     // MARK: One group
 
     func describe(
-        _ request: WireDescribeGroupRequest, _ partition: GroupPartition, _ call: ServerCall
+        _ request: WireDescribeGroupRequest, _ partition: GroupPartition,
+        _ call: ServiceCall<WireDescribeGroupResponse>
     ) {
         let group = request.group
         partition.read(
-            call.forService {
-                (result: Result<(GroupDescription, [CommittedOffset]), Failure>) in
-                call.end(with: result) { description, committed in
-                    let image = groups.metadata.current
-                    let positions = GroupPosition.all(
-                        of: description, committed: committed, in: image)
-                    let response = WireDescribeGroupResponse(
-                        description, positions, coordinator: groups.local, TopicNames(image))
-                    guard request.withLag else { return call.respond(response) }
-                    addLag(of: positions[...], to: response, call)
-                }
+            call.step { (found: (description: GroupDescription, committed: [CommittedOffset])) in
+                let image = groups.metadata.current
+                let positions = GroupPosition.all(
+                    of: found.description, committed: found.committed, in: image)
+                let response = WireDescribeGroupResponse(
+                    found.description, positions, coordinator: groups.local, TopicNames(image))
+                guard request.withLag else { return call.succeed(response) }
+                addLag(of: positions[...], to: response, call)
             }
         ) { coordinator throws(Failure) in
             guard let description = coordinator.describe(group) else {
@@ -130,14 +129,16 @@ extension GroupsDoor {
     /// Asks the leaders of the remaining positions, some at a time, and responds when none remain.
     private func addLag(
         of remaining: ArraySlice<GroupPosition>, to response: WireDescribeGroupResponse,
-        _ call: ServerCall
+        _ call: ServiceCall<WireDescribeGroupResponse>
     ) {
         let some = remaining.prefix(GroupPosition.batchSize)
-        guard !some.isEmpty else { return call.respond(response) }
+        guard !some.isEmpty else { return call.succeed(response) }
         partitions.performAll(
             GroupPosition.requests(for: some),
-            part(of: call) { result in
-                call.end(with: result) { responses in
+            call.part(as: call.caller.known(as: .node, by: .node), mayBePassedOn: true) { result in
+                switch result {
+                case .failure(let error): call.fail(error)
+                case .success(let responses):
                     var response = response
                     let lags = GroupPosition.lags(
                         of: some, from: responses, now: SystemClock.unixMilliseconds)
@@ -199,6 +200,18 @@ extension WireGroupSummary {
 }
 
 extension WireDescribeGroupResponse {
+    /// Leaves out the topics that the caller may not describe.
+    mutating func filter(by visibility: Visibility) {
+        partitions = visibility.filter(partitions) { .topic($0.topic) }
+        members = members.map { member in
+            var visible = member
+            visible.topics = visibility.filter(member.topics) { .topic($0) }
+            visible.assigned = visibility.filter(member.assigned) { .topic($0.topic) }
+            visible.target = visibility.filter(member.target) { .topic($0.topic) }
+            return visible
+        }
+    }
+
     fileprivate init(
         _ description: GroupDescription, _ positions: [GroupPosition], coordinator: NodeID,
         _ names: TopicNames

@@ -98,19 +98,18 @@ extension GroupsDoor {
     }
 
     func fetchOffsets(
-        _ request: WireFetchOffsetsRequest, _ partition: GroupPartition, _ call: ServerCall
+        _ request: WireFetchOffsetsRequest, _ partition: GroupPartition,
+        _ call: ServiceCall<WireFetchOffsetsResponse>
     ) throws(Failure) {
         try checkCount(request.partitions)
         partition.read(
-            call.forService { (result: Result<[CommittedOffset], Failure>) in
-                call.end(with: result) { committed in
-                    var response = WireFetchOffsetsResponse()
-                    response.offsets =
-                        request.partitions.isEmpty
-                        ? committed.map { WireCommittedOffset($0) }
-                        : choose(request.partitions, from: committed)
-                    call.respond(response)
-                }
+            call.converting { (committed: [CommittedOffset]) in
+                var response = WireFetchOffsetsResponse()
+                response.offsets =
+                    request.partitions.isEmpty
+                    ? committed.map { WireCommittedOffset($0) }
+                    : choose(request.partitions, from: committed)
+                return response
             }
         ) { $0.offsets(of: request.group) }
     }

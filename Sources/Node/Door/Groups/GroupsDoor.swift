@@ -1,3 +1,4 @@
+internal import Access
 internal import Essentials
 internal import Groups
 internal import HashTreeCollections
@@ -29,15 +30,32 @@ struct GroupsDoor: Sendable {
         }
         serve(
             "UpdateMember", in: &router, maxRequestBytes: Router.partitionList,
-            group: { $0.group }, here: update)
-        serve("Leave", in: &router, group: { $0.group }, here: leave)
-        serve("CommitOffsets", in: &router, group: { $0.group }, here: commit)
-        serve("FetchOffsets", in: &router, group: { $0.group }, here: fetchOffsets)
-        serve("DeleteOffsets", in: &router, group: { $0.group }, here: deleteOffsets)
-        serve("DeleteGroup", in: &router, group: { $0.group }, here: deleteGroup)
-        serve("DescribeGroup", in: &router, group: { $0.group }, here: describe)
+            access: { GroupAccess($0) }, here: update)
+        serve("Leave", in: &router, access: { GroupAccess(.participate, $0.group) }, here: leave)
+        serve(
+            "CommitOffsets", in: &router,
+            access: { GroupAccess(.consume, $0.group, topics: $0.offsets.map(\.topic)) },
+            here: commit)
+        serve(
+            "DeleteOffsets", in: &router,
+            access: { GroupAccess(.administer, $0.group, partitions: $0.partitions) },
+            here: deleteOffsets)
+        serve(
+            "DeleteGroup", in: &router, access: { GroupAccess(.administer, $0.group) },
+            here: deleteGroup)
+        serveFiltered(
+            "FetchOffsets", in: &router,
+            access: { GroupAccess(.describe, $0.group, partitions: $0.partitions) },
+            here: fetchOffsets
+        ) { response, visibility in
+            response.offsets = visibility.filter(response.offsets) { .topic($0.topic) }
+        }
+        serveFiltered(
+            "DescribeGroup", in: &router, access: { GroupAccess(.describe, $0.group) },
+            here: describe
+        ) { response, visibility in response.filter(by: visibility) }
         router.serve(Self.path + "FindCoordinator") { call throws(Failure) in
-            findCoordinator(of: try call.decode(WireFindCoordinatorRequest.self).group, call)
+            try findCoordinator(of: try call.decode(WireFindCoordinatorRequest.self).group, call)
         }
         router.serve(Self.path + "ListGroups") { call throws(Failure) in
             list(try call.decode(WireListGroupsRequest.self), call)
@@ -47,22 +65,43 @@ struct GroupsDoor: Sendable {
     /// Has `here` answer a method where this broker coordinates the request's group.
     private func serve<Request: Message & Sendable>(
         _ method: String, in router: inout Router, maxRequestBytes: Int = Router.smallRequest,
-        group: @escaping @Sendable (Request) -> String,
+        access: @escaping @Sendable (Request) -> GroupAccess,
         here: @escaping @Sendable (Request, GroupPartition, ServerCall) throws(Failure) -> Void
     ) {
         router.serve(Self.path + method, maxRequestBytes: maxRequestBytes) { call throws(Failure) in
             let request = try call.decode(Request.self)
-            answer(call, group(request), until: call.eventLoop.now + Self.patience) {
+            answer(call, access(request), until: call.eventLoop.now + Self.patience) {
                 partition throws(Failure) in try here(request, partition, call)
             }
         }
     }
 
+    /// The same for a method whose response names topics that the caller may not be allowed to describe.
+    private func serveFiltered<Request: Message & Sendable, Response: Message & Sendable>(
+        _ method: String, in router: inout Router,
+        access: @escaping @Sendable (Request) -> GroupAccess,
+        here:
+            @escaping @Sendable (Request, GroupPartition, ServiceCall<Response>) throws(Failure) ->
+            Void,
+        filter: @escaping @Sendable (inout Response, Visibility) -> Void
+    ) {
+        CoordinatorMethod<CoordinatedGroups, Request, Response>(
+            path: Self.path + method, coordinators: groups.coordinators, peers: peers,
+            admit: { request, caller throws(Failure) in
+                let access = access(request)
+                try groups.authorize(access, of: caller)
+                return access.group
+            }, here: here,
+            filter: { response, caller in filter(&response, groups.visibility(for: caller)) },
+            maxRequestBytes: Router.smallRequest
+        ).register(in: &router)
+    }
+
     private func answer(
-        _ call: ServerCall, _ group: String, until end: NIODeadline,
+        _ call: ServerCall, _ access: GroupAccess, until end: NIODeadline,
         here: @escaping @Sendable (GroupPartition) throws(Failure) -> Void
     ) {
-        findCoordinator(of: group, for: call) { coordinator throws(Failure) in
+        findCoordinator(for: access, call) { coordinator throws(Failure) in
             switch coordinator {
             case .here(let partition):
                 try here(partition)
@@ -74,7 +113,7 @@ struct GroupsDoor: Sendable {
                         return call.fail(error)
                     }
                     call.eventLoop.assumeIsolated().scheduleTask(in: Self.pause) {
-                        answer(call, group, until: end, here: here)
+                        answer(call, access, until: end, here: here)
                     }
                 }
             }
@@ -83,15 +122,16 @@ struct GroupsDoor: Sendable {
 
     /// Calls `found` with the group's coordinator; what it throws ends the call.
     func findCoordinator(
-        of group: String, for call: ServerCall,
+        for access: GroupAccess, _ call: ServerCall,
         found: @escaping (GroupService.Coordinator) throws(Failure) -> Void
     ) {
-        groups.coordinators.find(
-            group,
+        groups.findCoordinator(
+            for: access,
             call.forService(mayBePassedOn: true) { result in call.end(with: result, found) })
     }
 
-    private func findCoordinator(of group: String, _ call: ServerCall) {
+    private func findCoordinator(of group: String, _ call: ServerCall) throws(Failure) {
+        try groups.authorize(GroupAccess(.describe, group), of: call.caller)
         groups.coordinators.findBroker(
             group,
             call.answering { broker in
@@ -99,5 +139,21 @@ struct GroupsDoor: Sendable {
                     $0.broker = WireBrokerNode(broker.seen(by: call.caller))
                 }
             })
+    }
+}
+
+extension GroupAccess {
+    fileprivate init(
+        _ operation: GroupOperation, _ group: String, partitions: [WireTopicPartitions]
+    ) {
+        self.init(operation, group)
+        topics = partitions.map { TopicReference(name: $0.topic, id: TopicID($0.topicID) ?? .zero) }
+    }
+
+    fileprivate init(_ request: WireUpdateMemberRequest) {
+        self.init(
+            .participate, request.group, partitions: request.proposal.shares.flatMap(\.partitions))
+        topics += request.topics.map { TopicReference(name: $0) }
+        pattern = request.topicPattern
     }
 }

@@ -19,24 +19,33 @@ final class MemberConnection: @unchecked Sendable {
     private let call: ServerCall
     private let eventLoop: any EventLoop
     private let records: MemberRecords?
-    private let streams: OpenStreams
-    private let metadata: BrokerMetadata
+    private let group: String
+    private let groups: GroupService
+    private let onEvicted: (_ member: String) -> Void
+    private var memberID = ""
+    private var hasHadPartitions = false
     private var coordinator = Coordinator.none
     private var hasAnswered = false
     private var sessionTimeout = Duration.zero
 
     /// More than the records that are read ahead, and any assignment.
     private static let maxUnreadBytes = 32 << 20
+    /// How long a member whose token has expired keeps its partitions, so that it can return with a new one.
+    private static let tokenGrace = TimeAmount.seconds(1)
 
-    /// - Parameter records: reads them for the client, if it wants that.
+    /// - Parameters:
+    ///   - records: reads them for the client, if it wants that.
+    ///   - onEvicted: called when the member has lost its access, and the coordinator was told that it is gone.
     init(
-        _ call: ServerCall, records: MemberRecords?, streams: OpenStreams, metadata: BrokerMetadata
+        _ call: ServerCall, group: String, records: MemberRecords?, groups: GroupService,
+        onEvicted: @escaping (_ member: String) -> Void
     ) {
         self.call = call
         eventLoop = call.eventLoop
         self.records = records
-        self.streams = streams
-        self.metadata = metadata
+        self.group = group
+        self.groups = groups
+        self.onEvicted = onEvicted
     }
 
     // MARK: The coordinator
@@ -46,7 +55,8 @@ final class MemberConnection: @unchecked Sendable {
         let stream = partition.join(request, releasesAtOnce: releasesAtOnce) { event in
             self.eventLoop.runNow {
                 if case .ended(let reason) = event { return self.fail(reason) }
-                guard let event = WireGroupEvent(event, TopicNames(self.metadata.current)) else {
+                guard let event = WireGroupEvent(event, TopicNames(self.groups.metadata.current))
+                else {
                     return
                 }
                 self.take(event)
@@ -74,7 +84,7 @@ final class MemberConnection: @unchecked Sendable {
         call.onCancel = { self.clientLeft() }
         call.onWritable = { self.records?.send() }
         records?.onFailure = { self.fail($0) }
-        streams.add(self) { reason in
+        groups.memberStreams.add(self) { reason in
             self.eventLoop.runNow { self.brokerStops(reason) }
         }
     }
@@ -89,6 +99,12 @@ final class MemberConnection: @unchecked Sendable {
 
     private func take(_ event: WireGroupEvent) {
         guard !call.isClosed else { return }
+        memberID = event.memberID
+        do throws(Failure) {
+            try authorize(event)
+        } catch {
+            return fail(error)
+        }
         var event = event
         if hasAnswered {
             event.sessionTimeoutMs = 0
@@ -108,24 +124,57 @@ final class MemberConnection: @unchecked Sendable {
         records?.take(event)
     }
 
+    /// X8: the coordinator does not know the member's permissions, so each event is checked before it is sent.
+    private func authorize(_ event: WireGroupEvent) throws(Failure) {
+        switch event.event {
+        case .assignment(let assignment)?:
+            // Until its first partitions, the stream depends on the subscription that it was opened with.
+            hasHadPartitions = hasHadPartitions || !assignment.partitions.isEmpty
+            guard hasHadPartitions else { return }
+            try groups.authorize(
+                records == nil ? .participate : .consume,
+                assigned: assignment.partitions.map(\.topic), in: group, of: call.caller)
+        case .task(let task)?:
+            try groups.authorize(disclosureOf: task.partitions.map(\.topic), to: call.caller)
+        case .records?, nil: break
+        }
+    }
+
     // MARK: The end
 
     /// The stream can't go on, and the client hears why.
     private func fail(_ reason: Failure) {
         close()
         call.fail(reason)
+        if reason.status == .permissionDenied { return evict() }
         // Who got the records by the stream has nothing to go on with.
         detach(isGone: records != nil)
     }
 
     private func clientLeft() {
         close()
+        if call.wasRevoked { return evict() }
         let isGone = call.wasLeftByPeer
         guard call.header(BrokerPeers.passedOnHeader) != nil else { return detach(isGone: isGone) }
         // A broker has passed the member on. It resets the stream when the member has gone; if it dies itself, the
         // member may live and come back through another one.
         eventLoop.assumeIsolated().execute {
             self.detach(isGone: isGone && !self.call.hasLostConnection)
+        }
+    }
+
+    /// Takes the partitions from a member that has lost its access, without waiting for its session to expire (X7).
+    private func evict() {
+        var isExpired = false
+        if case .token(let end) = call.caller.proof {
+            isExpired = end <= SystemClock.unixMilliseconds
+        }
+        eventLoop.assumeIsolated().scheduleTask(in: isExpired ? Self.tokenGrace : .zero) {
+            [isExpired] in
+            // The coordinator ends this stream when the member returns by another one.
+            if isExpired, case .none = self.coordinator { return }
+            self.detach(isGone: true)
+            if !self.memberID.isEmpty { self.onEvicted(self.memberID) }
         }
     }
 
@@ -138,7 +187,7 @@ final class MemberConnection: @unchecked Sendable {
     }
 
     private func close() {
-        streams.remove(self)
+        groups.memberStreams.remove(self)
         records?.stop()
         call.onCancel = nil
         call.onWritable = nil

@@ -63,6 +63,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// The next request waits for a quota, and nothing is read meanwhile (KIP-219).
     private var isThrottled = false
     private var openedFetchSession: KafkaFetchSession?
+    private var isRevocationCheckScheduled = false
 
     private var memory: RequestMemory { door.memory }
 
@@ -258,6 +259,28 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         requestBytes -= exchange.byteCount
         memory.release(
             exchange.byteCount, wasComplete: exchange.isPipelined && exchange.hasBegun)
+    }
+
+    // MARK: Revocation
+
+    /// Checks the open requests and the credential periodically, for as long as either can be revoked (X7).
+    func scheduleRevocationCheck() {
+        guard !isRevocationCheckScheduled else { return }
+        isRevocationCheckScheduled = true
+        eventLoop.scheduleTask(deadline: eventLoop.nextRevocationCheck) { [weak self] in
+            guard let self, self.context != nil else { return }
+            self.isRevocationCheckScheduled = false
+            for exchange in Array(self.exchanges.prefix(self.begunCount)) {
+                exchange.checkRevocation()
+            }
+            if self.begunCount == 0, !self.signIn.isCurrent {
+                self.hangUp(because: "the password or token is no longer valid")
+                // Without waiting for a client that does not read its responses.
+                self.context?.close(promise: nil)
+            } else if self.begunCount > 0 || self.caller.hasRevocableCredential {
+                self.scheduleRevocationCheck()
+            }
+        }
     }
 
     // MARK: Reading

@@ -1,5 +1,4 @@
 internal import Coordination
-internal import Access
 internal import Essentials
 internal import HashTreeCollections
 internal import KafkaWire
@@ -17,8 +16,14 @@ struct KafkaCoordinators: Sendable {
         routes.serve(Kafka.FindCoordinator.self, 0...6) { request, call in
             let keys = call.version >= 4 ? request.coordinatorKeys : [request.key]
             switch request.keyType {
-            case 0: find(keys, .group, among: groups.coordinators, for: call)
-            case 1: find(keys, .transactionalID, among: transactions.coordinators, for: call)
+            case 0:
+                find(keys, among: groups.coordinators, for: call) { group throws(Failure) in
+                    try groups.authorize(GroupAccess(.describe, group), of: call.caller)
+                }
+            case 1:
+                find(keys, among: transactions.coordinators, for: call) { id throws(Failure) in
+                    try transactions.authorize(.describe(id: id), of: call.caller)
+                }
             default:
                 let failure = Failure(
                     .invalidRequest,
@@ -29,11 +34,16 @@ struct KafkaCoordinators: Sendable {
     }
 
     private func find<State>(
-        _ keys: [String], _ kind: AccessResource.Kind, among coordinators: Coordinators<State>,
-        for call: KafkaCall<Kafka.FindCoordinator>
+        _ keys: [String], among coordinators: Coordinators<State>,
+        for call: KafkaCall<Kafka.FindCoordinator>, authorize: (String) throws(Failure) -> Void
     ) {
-        let denials = keys.map {
-            groups.authorizer.denial(.describe, AccessResource(kind, $0), of: call.caller)
+        let denials = keys.map { key -> Failure? in
+            do throws(Failure) {
+                try authorize(key)
+                return nil
+            } catch {
+                return error
+            }
         }
         let allowed = zip(keys, denials).filter { $1 == nil }.map(\.0)
         let plan = CoordinatorSearches(for: allowed, partitionCount: coordinators.leaders.count)

@@ -37,6 +37,10 @@ final class KafkaExchange: @unchecked Sendable {
     private(set) var body: ByteBuffer
     /// Called once, if the client is gone before there is an answer.
     var onCancel: (() -> Void)?
+    /// Called before each periodic check for revocations, so that a handler can respond with an error first.
+    var onRevocationCheck: (() -> Void)?
+    /// What the request depends on, once it has begun.
+    private(set) var grants: Grants?
 
     /// How long the call has only waited for new records; that is no time that it took.
     var idleTime = Duration.zero
@@ -63,6 +67,7 @@ final class KafkaExchange: @unchecked Sendable {
     var caller: Caller {
         var caller = connection.caller
         caller.clientID = header.clientID
+        caller.grants = grants
         return caller
     }
 
@@ -124,6 +129,11 @@ final class KafkaExchange: @unchecked Sendable {
         guard let route, route.versions.contains(header.version) else {
             return end(KafkaVersions.refusal(of: header, route: route))
         }
+        // The requests without a quota are those by which a client replaces an expired credential.
+        if quota != nil { grants = signIn.makeGrants(for: caller) }
+        if grants != nil || header.apiKey == Kafka.SaslAuthenticate.key {
+            connection.scheduleRevocationCheck()
+        }
         do throws(KafkaWireError) {
             try route.begin(self)
         } catch {
@@ -136,7 +146,11 @@ final class KafkaExchange: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard case .open = phase else { return }
         phase = .ended(ending)
+        if case .answer = ending, let failure = grants?.revocation(isResponding: true) {
+            phase = .ended(.hangUp(reason: failure.message))
+        }
         onCancel = nil
+        onRevocationCheck = nil
         measure()
         connection.exchangeEnded()
     }
@@ -158,6 +172,7 @@ final class KafkaExchange: @unchecked Sendable {
         let onCancel = onCancel
         phase = .ended(.silence)
         self.onCancel = nil
+        onRevocationCheck = nil
         onCancel?()
     }
 }

@@ -21,13 +21,14 @@ final class KafkaFetch: @unchecked Sendable {
         case ended
     }
 
-    private static let longestWait = Int32(300_000)
     /// What a read may bring however little it is to bring: the first batch is always whole.
     private static let likelyBatchBytes = 1 << 20
     /// So often a fetch that waits looks whether its replicas may still hear of news.
     private static let checkInterval = TimeAmount.milliseconds(500)
 
     private let call: KafkaCall<Kafka.Fetch>
+    /// Without grants, because `failRevokedParts` reports revocations per partition.
+    private let caller: Caller
     private let partitions: PartitionService
     private let session: KafkaFetchSession
     private let scope: KafkaFetchSession.Scope
@@ -78,6 +79,7 @@ final class KafkaFetch: @unchecked Sendable {
         _ call: KafkaCall<Kafka.Fetch>, _ partitions: PartitionService
     ) {
         self.call = call
+        caller = call.caller.withoutGrants
         self.partitions = partitions
         self.scope = scope
         session = call.exchange.fetchSession
@@ -87,12 +89,16 @@ final class KafkaFetch: @unchecked Sendable {
         minBytes = min(Int(request.minBytes), maxBytes)
         let now = call.eventLoop.now
         deadline =
-            now + .milliseconds(Int64(min(max(0, request.maxWaitMilliseconds), Self.longestWait)))
+            now
+            + TimeAmount(
+                min(Duration.milliseconds(max(0, request.maxWaitMilliseconds)), .maxRequestWait))
         nextCheck = now + Self.checkInterval
     }
 
     private func start() {
         call.exchange.onCancel = { self.cancel() }
+        call.exchange.onRevocationCheck = { self.failRevokedParts() }
+        failRevokedParts()
         if partitions.standing().isFenced { session.doubtAll() } else { session.doubtFollowers() }
         if let only = session.only {
             // A single partition needs no watch, because its read does the waiting too.
@@ -110,7 +116,37 @@ final class KafkaFetch: @unchecked Sendable {
     private func cancel() {
         phase = .ended
         session.onWake = nil
-        for part in round { part.cancelRead?() }
+        for part in round { part.cancelRead?(nil) }
+    }
+
+    /// Fails the partitions that the caller may no longer read, if the ACLs have changed (X7).
+    ///
+    /// The request's grants cannot do this: a session watches partitions that were authorized by earlier requests.
+    private func failRevokedParts() {
+        let version = partitions.accessVersion
+        guard session.accessVersion != version else { return }
+        session.accessVersion = version
+        var denials: [String: Failure?] = [:]
+        var revoked: [(part: KafkaFetchPart, denial: Failure)] = []
+        for part in session.all {
+            guard let topic = try? name(of: part).topic else { continue }
+            let found = denials[topic] ?? denial(ofTopic: topic)
+            denials[topic] = .some(found)
+            if let found { revoked.append((part, found)) }
+        }
+        for (part, denial) in revoked { take(.failure(denial), for: part) }
+        session.doubt(revoked.map(\.part))
+        // Last, because the end of a read may send the response.
+        for (part, denial) in revoked { part.cancelRead?(denial) }
+    }
+
+    private func denial(ofTopic topic: String) -> Failure? {
+        do throws(Failure) {
+            try partitions.authorize(FetchRecordsRequest.self, on: topic, of: caller)
+            return nil
+        } catch {
+            return error
+        }
     }
 
     // MARK: Reading
@@ -235,13 +271,15 @@ final class KafkaFetch: @unchecked Sendable {
         then: @escaping (Result<Request.Answer, Failure>) -> Void
     ) {
         openCount += 1
-        let service = ServiceCall<Request.Answer>(from: call.caller, on: call.eventLoop) {
+        let service = ServiceCall<Request.Answer>(from: caller, on: call.eventLoop) {
             [self] result in
             openCount -= 1
             part.cancelRead = nil
             then(result)
         }
-        part.cancelRead = { service.cancel() }
+        part.cancelRead = { error in
+            if let error { service.abort(error) } else { service.cancel() }
+        }
         do throws(Failure) {
             partitions.perform(try request(), service)
         } catch {
@@ -357,8 +395,9 @@ final class KafkaFetch: @unchecked Sendable {
 
     private func respond() {
         phase = .ended
+        failRevokedParts()
         typealias Response = Kafka.Fetch.Response
-        var hints = KafkaLeaderHints(partitions.metadata.current, for: call.caller)
+        var hints = KafkaLeaderHints(partitions.metadata.current, for: caller)
         var owners: [any Sendable] = []
         var sentBytes = 0
         var topics: [Response.Topic] = []

@@ -61,7 +61,8 @@ final class KafkaFetchPart {
     var result: Result<FetchOutcome, Failure>?
     /// So much was found, and given back while the fetch waits for more.
     var seenBytes = 0
-    var cancelRead: (() -> Void)?
+    /// Cancels the read in progress; with an error, that becomes the read's result.
+    var cancelRead: ((Failure?) -> Void)?
 
     init(_ key: Key, _ position: Position, maxBytes: Int) {
         self.key = key

@@ -42,6 +42,8 @@ final class KafkaFetchSession: @unchecked Sendable {
 
     /// Called when a partition has news, or the time has come that was asked for.
     var onWake: (() -> Void)?
+    /// The `PartitionService.accessVersion` by which all partitions were last authorized.
+    var accessVersion = 0
 
     init(on eventLoop: any EventLoop, room: KafkaFetchRoom) {
         self.eventLoop = eventLoop
@@ -101,6 +103,8 @@ final class KafkaFetchSession: @unchecked Sendable {
         }
         return parts.isEmpty ? .all([]) : .changes
     }
+
+    var all: [KafkaFetchPart] { Array(parts.values) }
 
     /// The only partition, if there is one.
     var only: KafkaFetchPart? { parts.count == 1 ? parts.values.first : nil }
@@ -197,7 +201,7 @@ final class KafkaFetchSession: @unchecked Sendable {
     }
 
     /// Has all partitions read again, though nothing was heard of them.
-    func doubtAll() { doubt(Array(parts.values)) }
+    func doubtAll() { doubt(all) }
 
     /// The same for those that are read at a follower.
     func doubtFollowers() {
@@ -206,7 +210,8 @@ final class KafkaFetchSession: @unchecked Sendable {
         doubt(watchedAtFollowers)
     }
 
-    private func doubt(_ parts: [KafkaFetchPart]) {
+    /// The same for these partitions.
+    func doubt(_ parts: [KafkaFetchPart]) {
         PartitionWatch.cancel(parts.compactMap(\.watch))
         for part in parts where part.watch != nil {
             part.watch = nil

@@ -36,11 +36,12 @@ struct KafkaMetadata: Sendable {
         let wanted =
             version == 0 && request.topics == []
             ? nil : named?.withoutRepetition { $0.name ?? $0.topicID.description }
+        let visibility = service.visibility(for: caller)
         var refusals: [String: Failure] = [:]
         if let topics, request.allowAutoTopicCreation, !service.standing().isFenced {
             let names = (wanted ?? []).filter { $0.topicID == .zero }.compactMap(\.name)
             refusals = await topics.make(
-                names.filter { service.authorizer.allows(.describe, .topic($0), to: caller) },
+                visibility.filter(names) { .topic($0) },
                 for: caller)
         }
         // Until it has its place a broker may know only what was there before it stopped, and consumers of a pattern
@@ -61,13 +62,12 @@ struct KafkaMetadata: Sendable {
         }
         if request.includeTopicAuthorizedOperations {
             for index in response.topics.indices where response.topics[index].error == nil {
-                response.topics[index].topicAuthorizedOperations = service.authorizer.operations(
-                    on: .topic(response.topics[index].name ?? ""), of: caller)
+                response.topics[index].topicAuthorizedOperations = visibility.operations(
+                    on: .topic(response.topics[index].name ?? ""))
             }
         }
         if request.includeClusterAuthorizedOperations {
-            response.clusterAuthorizedOperations = service.authorizer.operations(
-                on: .cluster, of: caller)
+            response.clusterAuthorizedOperations = visibility.operations(on: .cluster)
         }
         return response
     }
@@ -83,14 +83,14 @@ struct KafkaMetadata: Sendable {
         _ wanted: Kafka.Metadata.Request.Topic, in image: MetadataImage,
         _ refusals: [String: Failure], for caller: Caller
     ) -> Kafka.Metadata.Response.Topic {
-        if let name = wanted.name ?? image.topics[wanted.topicID]?.name,
-            let denial = service.authorizer.denial(.describe, .topic(name), of: caller)
-        {
+        do throws(Failure) {
+            let reference = TopicReference(name: wanted.name ?? "", id: wanted.topicID)
+            if let known = try service.topic(reference, in: image, for: caller) {
+                return Response.Topic(known, in: image)
+            }
+        } catch {
             return Response.Topic(
-                error: denial.kafkaCode, name: wanted.name, topicID: wanted.topicID)
-        }
-        if let known = wanted.name.map({ image.topic(named: $0) }) ?? image.topics[wanted.topicID] {
-            return Response.Topic(known, in: image)
+                error: error.kafkaCode, name: wanted.name, topicID: wanted.topicID)
         }
         var topic = Response.Topic(name: wanted.name, topicID: wanted.topicID)
         if service.standing().isFenced {

@@ -16,11 +16,11 @@ struct KafkaRoutes: Sendable {
 
     /// Everything that a broker serves.
     init(
-        _ services: Services, controller: ControllerClient, createsTopicsAutomatically: Bool,
+        _ services: Services, createsTopicsAutomatically: Bool,
         admin: KafkaAdmin
     ) {
         let topics = KafkaTopics(
-            metadata: services.metadata.metadata, controller: controller, admin: admin)
+            metadata: services.metadata.metadata, admin: admin)
         KafkaMetadata(
             service: services.metadata, topics: createsTopicsAutomatically ? topics : nil
         ).register(in: &self)
@@ -30,8 +30,7 @@ struct KafkaRoutes: Sendable {
         KafkaCoordinators(groups: services.groups, transactions: services.transactions).register(
             in: &self)
         KafkaTransactions(
-            transactions: services.transactions, partitions: services.partitions,
-            producerIDs: services.producerIDs
+            transactions: services.transactions, partitions: services.partitions
         ).register(in: &self)
         KafkaShareGroups(queues: admin.queues).register(in: &self)
         KafkaGroups(groups: services.groups, transactions: services.transactions).register(

@@ -24,31 +24,37 @@ final class KafkaSignIn {
 
     private(set) var caller: Caller
     private let authenticator: Authenticator
-    private let authorizer: Authorizer
+    private let security: NodeSecurity
     private var phase = Phase.settled
     private var hasSignedIn = false
 
     init(_ caller: Caller, security: NodeSecurity) {
         self.caller = caller
         authenticator = security.authenticator
-        authorizer = security.authorizer
+        self.security = security
     }
 
     /// Whether the client has yet to sign in.
     var isOwed: Bool { authenticator.mustSignIn(caller) }
 
+    /// Whether the password or token that the client has authenticated with is still valid.
+    var isCurrent: Bool { authenticator.isCurrent(caller) }
+
+    /// Returns the grants for a request that begins.
+    func makeGrants(for caller: Caller) -> Grants? { Grants(of: caller, security) }
+
     /// Why the connection ends in place of serving a request to that API; `nil` if it is served.
     func refusal(ofAPI key: Int16) -> String? {
         if case .failed = phase { return "the client has failed to sign in" }
         // Clients go to another broker then, where they would take a denial for final.
-        if authorizer.mode == .enforce, authorizer.image == nil {
+        if !security.authorizer.isReady {
             return Authorizer.notReady.message
         }
         switch key {
         case Kafka.ApiVersions.key, Kafka.SaslHandshake.key, Kafka.SaslAuthenticate.key: return nil
         default:
             guard case .settled = phase, !isOwed else { return "the client has not signed in" }
-            return authenticator.isCurrent(caller) ? nil : "the password or token holds no longer"
+            return isCurrent ? nil : "the password or token holds no longer"
         }
     }
 

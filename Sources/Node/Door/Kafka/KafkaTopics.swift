@@ -8,7 +8,6 @@ internal import Protocol
 /// `CreateTopics`, and topics that are made because somebody asks for them.
 struct KafkaTopics: Sendable {
     let metadata: BrokerMetadata
-    let controller: ControllerClient
     let admin: KafkaAdmin
 
     /// Of the topics that one request asks for, so many are made.
@@ -37,9 +36,8 @@ struct KafkaTopics: Sendable {
     ) async -> Kafka.CreateTopics.Response.Topic {
         var answer = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
         do {
-            try admin.authorizer.requireCreation(ofTopic: topic.name, of: caller)
-            let made = try await controller.createTopic(
-                try NewTopic(topic), validateOnly: validateOnly)
+            let made = try await admin.services.cluster.createTopic(
+                try NewTopic(topic), validateOnly: validateOnly, for: caller)
             answer.topicID = TopicID(made.topicID) ?? .zero
             answer.partitionCount = made.partitions
             answer.replicationFactor = Int16(clamping: made.replicationFactor)
@@ -77,8 +75,7 @@ struct KafkaTopics: Sendable {
             .prefix(Self.mostAtOnce)
         for name in missing {
             do {
-                try admin.authorizer.requireCreation(ofTopic: name, of: caller)
-                try await controller.createTopic(NewTopic(name: name))
+                try await admin.services.cluster.createTopic(NewTopic(name: name), for: caller)
             } catch {
                 let failure = Failure(error)
                 // Somebody else has asked for it, too.

@@ -17,9 +17,6 @@ internal import Transactions
 struct KafkaTransactions: Sendable {
     let transactions: TransactionService
     let partitions: PartitionService
-    let producerIDs: ProducerIDs
-
-    private var authorizer: Authorizer { transactions.authorizer }
 
     func register(in routes: inout KafkaRoutes) {
         routes.serve(Kafka.InitProducerId.self, 0...5) { request, call in
@@ -32,16 +29,10 @@ struct KafkaTransactions: Sendable {
             let answered: ServiceCall<TransactionAnswer> = call.forService { result in
                 call.respond(.init(error: result.code(knowsFencing: call.version >= 2)))
             }
-            do throws(Failure) {
-                try authorizer.require(.read, .group(request.groupID), of: call.caller)
-                try checkGroupName(request.groupID)
-                let producer = ProducerEpoch(id: request.producerID, epoch: request.producerEpoch)
-                transactions.perform(
-                    .add([.group(request.groupID)], by: producer), for: request.transactionalID,
-                    answered)
-            } catch {
-                answered.fail(error)
-            }
+            transactions.add(
+                group: request.groupID,
+                by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
+                for: request.transactionalID, answered)
         }
         routes.serve(Kafka.EndTxn.self, 0...5) { request, call in end(request, for: call) }
         routes.serve(Kafka.ListTransactions.self, 0...2) { request, call in list(request, for: call)
@@ -76,8 +67,8 @@ struct KafkaTransactions: Sendable {
         }
         Task {
             do {
-                try authorizer.requireProducerID(of: answered.caller)
-                answered.succeed(ProducerEpoch(id: try await producerIDs.next(), epoch: 0))
+                let id = try await transactions.newProducerID(for: answered.caller)
+                answered.succeed(ProducerEpoch(id: id, epoch: 0))
             } catch {
                 answered.fail(Failure(error))
             }
@@ -92,9 +83,13 @@ struct KafkaTransactions: Sendable {
         var added: [Participant] = []
         let refusals = request.topics.map { topic -> [ErrorCode?] in
             let found = image.topic(named: topic.name)
-            let denial = authorizer.denial(.write, .topic(topic.name), of: call.caller)?.kafkaCode
-            let refusal =
-                denial ?? (InternalTopics.contains(topic.name) ? .topicAuthorizationFailed : nil)
+            var refusal: ErrorCode? =
+                InternalTopics.contains(topic.name) ? .topicAuthorizationFailed : nil
+            do throws(Failure) {
+                try partitions.authorize(ProduceRequest.self, on: topic.name, of: call.caller)
+            } catch {
+                refusal = error.kafkaCode
+            }
             return topic.partitions.map { number in
                 if let refusal { return refusal }
                 guard let found, found.partitions[checked: number] != nil else {
@@ -161,14 +156,14 @@ struct KafkaTransactions: Sendable {
         } catch {
             return call.respond(.init(error: error.kafkaCode))
         }
+        let visibility = transactions.visibility(for: call.caller)
         let answered: ServiceCall<[Listed]> = call.forService { result in
             call.respond(
                 .init(
                     error: result.code(),
                     unknownStateFilters: states.subtracting(Transaction.stateNames).sorted(),
                     transactionStates: ((try? result.get()) ?? []).filter {
-                        authorizer.allows(
-                            .describe, .transactionalID($0.transactionalID), to: call.caller)
+                        visibility.includes(.transactionalID($0.transactionalID))
                             && pattern?.matches($0.transactionalID) != false
                     }))
         }
@@ -202,8 +197,8 @@ struct KafkaTransactions: Sendable {
                 guard case .success(let known) = result else {
                     return part.succeed([Described(error: result.code(), transactionalID: id)])
                 }
-                let topics = known.partitions.filter {
-                    authorizer.allows(.describe, .topic($0.topic), to: call.caller)
+                let topics = transactions.visibility(for: call.caller).filter(known.partitions) {
+                    .topic($0.topic)
                 }
                 part.succeed([
                     Described(
@@ -217,18 +212,8 @@ struct KafkaTransactions: Sendable {
                         })
                 ])
             }
-            if let denial = authorizer.denial(.describe, .transactionalID(id), of: call.caller) {
-                return found.fail(denial)
-            }
-            transactions.coordinators.serve(id, found) { state in
-                state.log.answer(found) { () throws(Failure) in
-                    guard let transaction = state.coordinator.transactions[id] else {
-                        throw Failure(
-                            .transactionalIDNotFound, "there is no transactional id '\(id)'")
-                    }
-                    return WireTransactionDescription(transaction, of: id, at: local, names)
-                }
-            }
+            transactions.describe(
+                id, found.converting { WireTransactionDescription($0, of: id, at: local, names) })
         }
     }
 

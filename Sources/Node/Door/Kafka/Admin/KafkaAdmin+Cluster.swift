@@ -55,8 +55,8 @@ extension KafkaAdmin {
     private func update(_ request: Kafka.UpdateFeatures.Request, for caller: Caller)
         async throws(Failure)
     {
-        try authorizer.require(.alter, .cluster, of: caller)
         var wire = WireUpdateFeaturesRequest()
+        try services.cluster.authorize(wire.adminOperation, of: caller)
         wire.validateOnly = request.validateOnly
         for update in request.featureUpdates {
             let isAsItIs = KafkaVersions.fixedFeatures.contains {
@@ -93,7 +93,7 @@ extension KafkaAdmin {
                     rack: $0.rack, isFenced: $0.fenced)
             },
             clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-                ? authorizer.operations(on: .cluster, of: caller) : .min)
+                ? services.metadata.visibility(for: caller).operations(on: .cluster) : .min)
     }
 }
 

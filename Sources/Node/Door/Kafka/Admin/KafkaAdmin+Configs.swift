@@ -1,4 +1,3 @@
-internal import Access
 internal import Configuration
 internal import Controller
 internal import Essentials
@@ -69,8 +68,10 @@ extension KafkaAdmin {
         }
         routes.serve(Kafka.ListConfigResources.self, 0...1) { request, call in
             // The first version asks for the metrics of clients, of which none are kept.
-            if let denial = authorizer.denial(.describeConfigs, .cluster, of: call.caller) {
-                return call.respond(.init(error: denial.kafkaCode))
+            do throws(Failure) {
+                try services.cluster.authorize(.describeConfigs(topic: nil), of: call.caller)
+            } catch {
+                return call.respond(.init(error: error.kafkaCode))
             }
             call.respond(
                 .init(configResources: call.version == 0 ? [] : list(request.resourceTypes)))
@@ -104,7 +105,7 @@ extension KafkaAdmin {
         _ resource: NamedResource, _ changes: [WireConfigAlteration], validateOnly: Bool,
         for caller: Caller
     ) async throws(Failure) {
-        try authorizer.require(.alterConfigs, resource.protected, of: caller)
+        try services.cluster.authorize(.alterConfigs(topic: resource.topic), of: caller)
         let changes = changes.filter {
             !KafkaConfig.isNeedless($0.name, $0.operation == .delete ? nil : $0.value)
         }
@@ -147,7 +148,7 @@ extension KafkaAdmin {
             resourceType: resource.resourceType, resourceName: resource.resourceName)
         do throws(Failure) {
             let named = try NamedResource(resource.resourceType, resource.resourceName)
-            try authorizer.require(.describeConfigs, named.protected, of: caller)
+            try services.cluster.authorize(.describeConfigs(topic: named.topic), of: caller)
             let entries =
                 switch named.resource {
                 case .topic(let name): try await configs(ofTopic: name, for: caller)
@@ -251,8 +252,8 @@ private struct NamedResource {
         }
     }
 
-    /// The resource whose access rules protect these configs.
-    var protected: AccessResource { if case .topic = resource { .topic(name) } else { .cluster } }
+    /// `nil` for a broker or the cluster.
+    var topic: String? { if case .topic = resource { name } else { nil } }
 
     var wireType: WireConfigResourceType {
         switch resource {

@@ -1,4 +1,3 @@
-internal import Access
 internal import Essentials
 internal import KafkaWire
 internal import RPC
@@ -18,9 +17,6 @@ extension KafkaAdmin {
     private func describe(
         _ request: Kafka.DescribeLogDirs.Request, for call: KafkaCall<Kafka.DescribeLogDirs>
     ) {
-        if let denial = authorizer.denial(.describe, .cluster, of: call.caller) {
-            return call.respond(.init(error: denial.kafkaCode))
-        }
         let wanted = request.topics.map { topics in
             Set(
                 topics.flatMap { topic in
@@ -47,21 +43,27 @@ extension KafkaAdmin {
         _ request: Kafka.AlterReplicaLogDirs.Request, for caller: Caller
     ) -> Kafka.AlterReplicaLogDirs.Response {
         typealias Result = Kafka.AlterReplicaLogDirs.Response.Result
-        let denial = authorizer.denial(.alter, .cluster, of: caller)?.kafkaCode
+        var moves: [LogDirsService.Move] = []
+        for directory in request.directories {
+            for topic in directory.topics {
+                moves += topic.partitions.map {
+                    LogDirsService.Move(
+                        partition: PartitionName(topic: topic.name, partition: $0),
+                        directory: directory.path)
+                }
+            }
+        }
+        var refusals: ArraySlice<Failure?>
+        do throws(Failure) {
+            refusals = try services.logDirs.begin(moves, bytesPerSecond: 0, for: caller)[...]
+        } catch {
+            refusals = ArraySlice(repeating: error, count: moves.count)
+        }
         var response = Kafka.AlterReplicaLogDirs.Response()
         for directory in request.directories {
             for topic in directory.topics {
-                let partitions = topic.partitions.map { partition -> Result.Partition in
-                    if let denial { return Result.Partition(partition: partition, error: denial) }
-                    let name = PartitionName(topic: topic.name, partition: partition)
-                    do throws(Failure) {
-                        try services.logDirs.begin(
-                            LogDirsService.Move(partition: name, directory: directory.path),
-                            bytesPerSecond: 0)
-                        return Result.Partition(partition: partition)
-                    } catch {
-                        return Result.Partition(partition: partition, error: error.kafkaCode)
-                    }
+                let partitions = topic.partitions.map {
+                    Result.Partition(partition: $0, error: refusals.removeFirst()?.kafkaCode)
                 }
                 response.results.append(Result(name: topic.name, partitions: partitions))
             }

@@ -1,4 +1,3 @@
-internal import Access
 internal import Essentials
 internal import HashTreeCollections
 internal import KafkaWire
@@ -38,10 +37,12 @@ extension KafkaAdmin {
             return response
         }
         routes.serve(Kafka.ListPartitionReassignments.self, 0...0) { request, call in
-            if let denial = authorizer.denial(.describe, .cluster, of: call.caller) {
-                return call.respond(.init(error: denial.kafkaCode, errorMessage: denial.message))
+            do throws(Failure) {
+                let image = try services.cluster.image(for: .describeCluster, of: call.caller)
+                call.respond(.init(topics: reassignments(of: request.topics, in: image)))
+            } catch {
+                call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
             }
-            call.respond(.init(topics: reassignments(of: request.topics)))
         }
     }
 
@@ -51,8 +52,8 @@ extension KafkaAdmin {
         _ request: Kafka.ElectLeaders.Request, for caller: Caller
     ) async throws(Failure) -> [Kafka.ElectLeaders.Response.Topic] {
         typealias Topic = Kafka.ElectLeaders.Response.Topic
-        try authorizer.require(.alter, .cluster, of: caller)
         var wire = WireElectLeadersRequest()
+        try services.cluster.authorize(wire.adminOperation, of: caller)
         wire.topics = (request.topics ?? []).filter { !$0.partitions.isEmpty }.map { topic in
             var named = WireElectLeadersRequest.Partitions()
             named.topic = topic.name
@@ -147,10 +148,9 @@ extension KafkaAdmin {
     }
 
     private func reassignments(
-        of wanted: [Kafka.ListPartitionReassignments.Request.Topic]?
+        of wanted: [Kafka.ListPartitionReassignments.Request.Topic]?, in image: MetadataImage
     ) -> [Kafka.ListPartitionReassignments.Response.Topic] {
         typealias Topic = Kafka.ListPartitionReassignments.Response.Topic
-        let image = metadata
         let names = wanted?.map(\.name) ?? Array(image.topicIDs.keys)
         return names.sorted().compactMap { name in
             guard let topic = image.topic(named: name) else { return nil }

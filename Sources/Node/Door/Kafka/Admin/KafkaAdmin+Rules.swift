@@ -1,5 +1,4 @@
 internal import Access
-internal import Configuration
 internal import Essentials
 internal import KafkaWire
 internal import Metadata
@@ -10,29 +9,27 @@ extension KafkaAdmin {
     func registerRules(in routes: inout KafkaRoutes) {
         routes.answer(Kafka.DescribeAcls.self, 1...3) { request, context in
             do throws(Failure) {
-                try requireRules(.describe, of: context.caller)
-                return .init(metadata.access.rules.all.filter(request.matches))
+                let image = try services.cluster.image(for: .describeACLs, of: context.caller)
+                return .init(image.access.rules.all.filter(request.matches))
             } catch {
                 return .init(error: error.kafkaCode, errorMessage: error.message)
             }
         }
         routes.answer(Kafka.CreateAcls.self, 1...3) { request, context in
-            let failures = await alterAccess(request.rules, for: context.caller) {
+            let failures = await alterAccess(request.rules, as: .alterACLs, for: context.caller) {
                 rule throws(Failure) in
-                try requireRules(.alter, of: context.caller)
-                return [.rule(try AccessRule(rule), exists: true)]
+                [.rule(try AccessRule(rule), exists: true)]
             }
             return .init(
                 results: failures.map { .init(error: $0?.kafkaCode, errorMessage: $0?.message) })
         }
         routes.answer(Kafka.DeleteAcls.self, 1...3) { request, context in
-            let rules =
-                authorizer.allows(.alter, .cluster, to: context.caller)
-                ? metadata.access.rules.all : []
+            let image = try? services.cluster.image(for: .alterACLs, of: context.caller)
+            let rules = image?.access.rules.all ?? []
             let found = request.filters.map { rules.filter($0.matches) }
-            let failures = await alterAccess(found, for: context.caller) { rules throws(Failure) in
-                try requireRules(.alter, of: context.caller)
-                return rules.map { .rule($0, exists: false) }
+            let failures = await alterAccess(found, as: .alterACLs, for: context.caller) {
+                rules throws(Failure) in
+                rules.map { .rule($0, exists: false) }
             }
             return .init(
                 filterResults: zip(found, failures).map { rules, failure in
@@ -45,12 +42,15 @@ extension KafkaAdmin {
 
     /// Has the changes made that each item of a request stands for, and tells for each why they were not.
     func alterAccess<Item>(
-        _ items: [Item], for caller: Caller, validateOnly: Bool = false,
+        _ items: [Item], as operation: AdminOperation, for caller: Caller,
+        validateOnly: Bool = false,
         _ changes: (Item) throws(Failure) -> [AccessChange]
     ) async -> [Failure?] {
         var failures: [Failure?] = []
         for item in items where !Task.isCancelled {
             do throws(Failure) {
+                // First, because the errors of `changes` tell which users exist.
+                try services.cluster.authorize(operation, of: caller)
                 var request = WireAlterAccessRequest()
                 request.changes = try changes(item).map(\.wire)
                 request.validateOnly = validateOnly
@@ -63,14 +63,6 @@ extension KafkaAdmin {
         }
         if failures.contains(nil) { await spread.untilAllKnow() }
         return failures
-    }
-
-    private func requireRules(_ operation: AccessOperation, of caller: Caller) throws(Failure) {
-        guard authorizer.mode != .off else {
-            throw Failure(
-                .securityDisabled, "this broker goes by no access rules: its authorization is off")
-        }
-        try authorizer.require(operation, .cluster, of: caller)
     }
 }
 

@@ -1,4 +1,3 @@
-internal import Access
 internal import Essentials
 internal import KafkaWire
 internal import NIOCore
@@ -13,7 +12,7 @@ extension KafkaAdmin {
         _ resource: Kafka.IncrementalAlterConfigs.Request.Resource, validateOnly: Bool,
         for caller: Caller
     ) async throws(Failure) {
-        try authorizer.require(.delete, .group(resource.resourceName), of: caller)
+        try services.queues.authorize(GroupAccess(.administer, resource.resourceName), of: caller)
         var request = WireConfigureQueueRequest.with { $0.group = resource.resourceName }
         for config in resource.configs {
             // Without a value Kafka's default holds again.

@@ -22,7 +22,7 @@ extension KafkaAdmin {
         routes.serve(Kafka.DescribeTopicPartitions.self, 0...0) { request, call in
             call.respond(
                 .init(to: request, in: metadata) {
-                    authorizer.operations(on: .topic($0), of: call.caller)
+                    services.metadata.visibility(for: call.caller).operations(on: .topic($0))
                 })
         }
     }
@@ -38,12 +38,9 @@ extension KafkaAdmin {
         for (topic, known) in zip(topics, found) where !Task.isCancelled {
             var answer = Kafka.DeleteTopics.Response.Topic(name: topic.name, topicID: topic.topicID)
             do throws(Failure) {
-                if let name = known?.name ?? topic.name,
-                    let denial = authorizer.denial(.delete, .topic(name), of: caller)
-                {
-                    // The reason would tell the name that belongs to an id.
-                    throw topic.topicID == .zero
-                        ? denial : Failure(denial.kafkaCode, "this topic may not be deleted")
+                if let name = known?.name ?? topic.name {
+                    try services.cluster.authorize(
+                        .deleteTopic(name, isNamed: topic.topicID == .zero), of: caller)
                 }
                 guard let known else {
                     if services.metadata.standing().isFenced {
@@ -160,7 +157,7 @@ extension Kafka.DescribeTopicPartitions.Response {
 
     /// One page of the topics by name; the next one begins at its cursor.
     ///
-    /// - Parameter operations: what the caller may do with a topic, as `Authorizer.operations` tells it.
+    /// - Parameter operations: what the caller may do with a topic, as `Visibility.operations` tells it.
     init(
         to request: Kafka.DescribeTopicPartitions.Request, in image: MetadataImage,
         operations: (String) -> Int32

@@ -10,10 +10,13 @@ internal import NIOCore
 extension KafkaAdmin {
     func registerUsers(in routes: inout KafkaRoutes) {
         routes.answer(Kafka.DescribeUserScramCredentials.self, 0...0) { request, context in
-            if let denial = authorizer.denial(.describe, .cluster, of: context.caller) {
-                return .init(error: denial.kafkaCode, errorMessage: denial.message)
+            let image: MetadataImage
+            do throws(Failure) {
+                image = try services.cluster.image(for: .describeCluster, of: context.caller)
+            } catch {
+                return .init(error: error.kafkaCode, errorMessage: error.message)
             }
-            let known = metadata.access.credentials
+            let known = image.access.credentials
             let named = (request.users ?? []).map(\.name).withoutRepetition { $0 }
             return .init(
                 results: (named.isEmpty ? known.keys.sorted() : named).map { .init($0, known[$0]) })
@@ -22,9 +25,9 @@ extension KafkaAdmin {
             let deletions = Dictionary(grouping: request.deletions, by: \.name)
             let additions = Dictionary(grouping: request.additions, by: \.name)
             let users = Set(deletions.keys).union(additions.keys).sorted()
-            let failures = await alterAccess(users, for: context.caller) { user throws(Failure) in
-                try authorizer.require(.alter, .cluster, of: context.caller)
-                return try changes(of: user, deletions[user] ?? [], additions[user] ?? [])
+            let failures = await alterAccess(users, as: .alterCluster, for: context.caller) {
+                user throws(Failure) in
+                try changes(of: user, deletions[user] ?? [], additions[user] ?? [])
             }
             return .init(
                 results: zip(users, failures).map {

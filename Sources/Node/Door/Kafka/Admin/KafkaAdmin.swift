@@ -13,7 +13,6 @@ internal import SwiftProtobuf
 /// same rules hold; what concerns partitions and disks goes to the same services.
 struct KafkaAdmin: Sendable {
     let services: Services
-    let forwarder: ActiveControllerForwarder
     let spread: MetadataSpread
     let configuration: NodeConfiguration
     let queues: QueuesDoor
@@ -33,30 +32,16 @@ struct KafkaAdmin: Sendable {
 
     var metadata: MetadataImage { services.metadata.metadata.current }
 
-    var authorizer: Authorizer { services.metadata.authorizer }
-
     /// Asks the active controller, if the caller could do that through the gRPC door.
     ///
     /// - Parameter method: `Service/Method` of `millrace.v1`.
     func ask<Answer: Message & Sendable>(
-        _ method: String, _ request: some Message & Sendable, for caller: Caller,
+        _ method: String, _ request: some AdminRequest, for caller: Caller,
         returning: Answer.Type = Answer.self
     ) async throws(Failure) -> Answer {
-        let path = "/millrace.v1." + method
-        guard case .checked(let check) = MethodAccess.of(path) else {
-            throw Failure(.clusterAuthorizationFailed, "\(path) is not for clients")
-        }
-        try check(
-            MethodAccess.Asking(
-                authorizer: authorizer, caller: caller,
-                bytes: try PayloadEncoding.protobuf.encode(request), encoding: .protobuf))
-        do {
-            return try await forwarder.call(path, request, timeout: Self.patience)
-        } catch {
-            throw Failure(error)
-        }
+        try await services.cluster.send(
+            request, to: "/millrace.v1." + method, timeout: Self.patience, for: caller)
     }
-
 }
 
 extension Failure {

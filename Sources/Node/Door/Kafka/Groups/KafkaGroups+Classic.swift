@@ -1,5 +1,3 @@
-internal import Access
-internal import Configuration
 internal import Essentials
 internal import Groups
 internal import KafkaWire
@@ -24,17 +22,12 @@ extension KafkaGroups {
     private func join(_ request: Kafka.JoinGroup.Request, for call: KafkaCall<Kafka.JoinGroup>) {
         let version = call.version
         let join = ClassicJoin(request, version: version, from: ClientIdentity(call.caller))
-        if let failure = denial(ofNaming: join.namedTopics, by: call.caller) {
-            return call.respond(
-                Kafka.JoinGroup.Response(
-                    .failure(failure), member: join.id.member, version: version))
-        }
-        perform(call, in: request.groupID) {
-            .classicJoin(join, $0)
-        } completion: { result in
-            call.respond(
-                Kafka.JoinGroup.Response(result, member: join.id.member, version: version))
-        }
+        groups.awaitRebalance(
+            of: request.groupID, naming: join.namedTopics,
+            call.forWaitingService { [member = join.id.member] result in
+                call.respond(Kafka.JoinGroup.Response(result, member: member, version: version))
+            }
+        ) { .classicJoin(join, $0) }
     }
 
     private func sync(_ request: Kafka.SyncGroup.Request, for call: KafkaCall<Kafka.SyncGroup>) {
@@ -46,35 +39,17 @@ extension KafkaGroups {
             assignments: Dictionary(
                 request.assignments.map { ($0.memberID, Array($0.assignment.readableBytesView)) },
                 uniquingKeysWith: { $1 }))
-        if let failure = denial(ofNaming: sync.namedTopics, by: call.caller) {
-            return call.respond(Kafka.SyncGroup.Response(error: failure.groupCode))
-        }
-        perform(call, in: request.groupID) {
-            .classicSync(sync, $0)
-        } completion: { result in
-            call.respond(Kafka.SyncGroup.Response(result))
-        }
-    }
-
-    /// Why the caller may not bring these topics into a group.
-    ///
-    /// Whoever may describe a group is told the offsets of all partitions that its members have.
-    private func denial(ofNaming topics: @autoclosure () -> [String], by caller: Caller) -> Failure?
-    {
-        guard groups.authorizer.mode != .off else { return nil }
-        do throws(Failure) {
-            try groups.authorizer.requireSubscription(to: topics(), pattern: "", of: caller)
-            return nil
-        } catch {
-            return error
-        }
+        groups.awaitRebalance(
+            of: request.groupID, naming: sync.namedTopics,
+            call.forWaitingService { call.respond(Kafka.SyncGroup.Response($0)) }
+        ) { .classicSync(sync, $0) }
     }
 
     private func beat(_ request: Kafka.Heartbeat.Request, for call: KafkaCall<Kafka.Heartbeat>) {
         let member = ClassicMemberID(
             group: request.groupID, member: request.memberID, instance: request.groupInstanceID,
             generation: request.generationID)
-        perform(call, in: request.groupID) {
+        perform(call, in: request.groupID, as: .participate) {
             .classicHeartbeat(member, $0)
         } completion: { result in
             call.respond(Kafka.Heartbeat.Response(error: result.groupError))
@@ -102,7 +77,8 @@ extension KafkaGroups {
                             error: error)
                     }))
         }
-        groups.serveAllHere(.read, members.map { _ in group }, parts) { index, partition, part in
+        groups.serveAllHere(.participate, members.map { _ in group }, parts) {
+            index, partition, part in
             let member = members[index]
             partition.perform(part) {
                 .leave(

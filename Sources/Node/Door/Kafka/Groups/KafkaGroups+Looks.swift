@@ -21,7 +21,7 @@ extension KafkaGroups {
                     Kafka.DescribeGroups.Response.Group(
                         name, description,
                         operations: request.includeAuthorizedOperations
-                            ? self.groups.authorizer.operations(on: .group(name), of: call.caller)
+                            ? self.groups.visibility(for: call.caller).operations(on: .group(name))
                             : .min,
                         hasUnknown: hasUnknown)
                 }
@@ -35,7 +35,7 @@ extension KafkaGroups {
                     Kafka.ConsumerGroupDescribe.Response.Group(
                         name, description,
                         operations: request.includeAuthorizedOperations
-                            ? self.groups.authorizer.operations(on: .group(name), of: call.caller)
+                            ? self.groups.visibility(for: call.caller).operations(on: .group(name))
                             : .min,
                         in: metadata)
                 }
@@ -59,7 +59,9 @@ extension KafkaGroups {
         }
         groups.serveAllHere(.describe, names, parts) { index, partition, part in
             let name = names[index]
-            partition.read(part) { $0.describe(name) }
+            partition.read(part) { coordinator throws(Failure) in
+                try groups.describe(name, at: coordinator, for: part.caller)
+            }
         }
     }
 
@@ -113,7 +115,7 @@ extension KafkaGroups {
                         Kafka.DeleteGroups.Response.Result(groupID: $0, error: $1.groupError)
                     }))
         }
-        groups.serveAllHere(.delete, names, parts) { index, partition, part in
+        groups.serveAllHere(.administer, names, parts) { index, partition, part in
             let name = names[index]
             partition.perform(part) { .deleteGroup(name, $0) }
         }

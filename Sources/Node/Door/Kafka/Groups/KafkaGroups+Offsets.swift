@@ -24,20 +24,6 @@ extension KafkaGroups {
         ) { request, call in delete(request, for: call) }
     }
 
-    /// The topic that a request names, by its id if there is one, unless the caller may not read it.
-    private func topic(_ name: String, _ id: TopicID, in image: MetadataImage, for caller: Caller)
-        -> Result<TopicID, Failure>
-    {
-        let topic = id == .zero ? image.topic(named: name) : image.topics[id]
-        if topic == nil, id != .zero {
-            return .failure(Failure(.unknownTopicID, "there is no topic \(id)"))
-        }
-        if let denial = groups.authorizer.denial(.read, .topic(topic?.name ?? name), of: caller) {
-            return .failure(denial)
-        }
-        return topic.map { .success($0.id) } ?? .failure(PartitionService.unknownTopic(name))
-    }
-
     // MARK: Commit
 
     private func commit(
@@ -45,7 +31,11 @@ extension KafkaGroups {
     ) {
         typealias Response = Kafka.OffsetCommit.Response
         let image = metadata
-        let known = request.topics.map { topic($0.name, $0.topicID, in: image, for: call.caller) }
+        let known = request.topics.map {
+            groups.topic(
+                TopicReference(name: $0.name, id: $0.topicID), in: image, for: .consume,
+                of: call.caller)
+        }
         var entries: [OffsetCommitRequest.Entry] = []
         for (topic, id) in zip(request.topics, known) {
             guard case .success(let id) = id else { continue }
@@ -56,7 +46,7 @@ extension KafkaGroups {
         let commit = OffsetCommitRequest(
             group: request.groupID, member: member, instance: request.groupInstanceID,
             epoch: request.memberEpoch, entries: entries)
-        perform(call, in: request.groupID) {
+        perform(call, in: request.groupID, as: .consume) {
             .commit(commit, $0)
         } completion: { result in
             var refusals = PartitionRefusals(result)
@@ -79,7 +69,9 @@ extension KafkaGroups {
     ) {
         typealias Response = Kafka.TxnOffsetCommit.Response
         let image = metadata
-        let known = request.topics.map { topic($0.name, .zero, in: image, for: call.caller) }
+        let known = request.topics.map {
+            groups.topic(TopicReference(name: $0.name), in: image, for: .consume, of: call.caller)
+        }
         var entries: [OffsetCommitRequest.Entry] = []
         for (topic, id) in zip(request.topics, known) {
             guard case .success(let id) = id else { continue }
@@ -124,7 +116,10 @@ extension KafkaGroups {
     ) {
         typealias Response = Kafka.OffsetDelete.Response
         let image = metadata
-        let known = request.topics.map { topic($0.name, .zero, in: image, for: call.caller) }
+        let known = request.topics.map {
+            groups.topic(
+                TopicReference(name: $0.name), in: image, for: .administer, of: call.caller)
+        }
         var partitions: [TopicPartition] = []
         for (topic, id) in zip(request.topics, known) {
             guard case .success(let id) = id else { continue }
@@ -132,7 +127,7 @@ extension KafkaGroups {
                 TopicPartition(topic: id, partition: $0.partition)
             }
         }
-        perform(call, in: request.groupID, needing: .delete) { [partitions] in
+        perform(call, in: request.groupID, as: .administer) { [partitions] in
             .deleteOffsets(group: request.groupID, partitions, $0)
         } completion: { result in
             if let error = result.groupError { return call.respond(Response(error: error)) }
@@ -166,7 +161,9 @@ extension KafkaGroups {
         let image = metadata
         let parts: ServiceCall<[Result<GroupPositions, Failure>]> = call.forService { result in
             let answers = zip(wanted, (try? result.get()) ?? []).map {
-                Response.Group(to: $0, $1, in: image)
+                Response.Group(to: $0, $1, visibility: groups.visibility(for: call.caller)) {
+                    groups.topic($0, in: image, for: .describe, of: call.caller)
+                }
             }
             guard isOne else { return call.respond(Response(groups: answers)) }
             call.respond(
@@ -236,9 +233,10 @@ extension Kafka.OffsetFetch.Request.Group {
 }
 
 extension Kafka.OffsetFetch.Response.Group {
+    /// - Parameter lookUp: authorizes a topic that the request names, and returns its id.
     fileprivate init(
         to wanted: Kafka.OffsetFetch.Request.Group, _ result: Result<GroupPositions, Failure>,
-        in image: MetadataImage
+        visibility: Visibility, lookUp: (TopicReference) -> Result<TopicID, Failure>
     ) {
         self.init(groupID: wanted.groupID)
         switch result {
@@ -257,7 +255,8 @@ extension Kafka.OffsetFetch.Response.Group {
             let known = Dictionary(
                 committed.map { ($0.partition, $0) }, uniquingKeysWith: { $1 })
             guard let topics = wanted.topics else {
-                self.topics = committed.map(\.partition).byTopic.map { id, partitions in
+                let visible = visibility.filter(committed) { .topic($0.topicName) }
+                self.topics = visible.map(\.partition).byTopic.map { id, partitions in
                     let all = partitions.compactMap {
                         known[TopicPartition(topic: id, partition: $0)]
                     }
@@ -274,9 +273,13 @@ extension Kafka.OffsetFetch.Response.Group {
             }
             var told: Set<TopicPartition> = []
             self.topics = topics.map { topic in
-                let isNamed = topic.topicID == .zero
-                let id = isNamed ? image.topicIDs[topic.name] : image.topics[topic.topicID]?.id
-                let error: ErrorCode? = isNamed || id != nil ? nil : .unknownTopicID
+                let found = lookUp(TopicReference(name: topic.name, id: topic.topicID))
+                let id = try? found.get()
+                var error: ErrorCode?
+                // An unknown name has no offsets, which is no error.
+                if case .failure(let failure) = found, failure.code != .unknownTopicOrPartition {
+                    error = failure.kafkaCode
+                }
                 return Topic(
                     name: topic.name, topicID: topic.topicID,
                     partitions: topic.partitions.compactMap { number -> Topic.Partition? in

@@ -1,5 +1,4 @@
 internal import Coordination
-internal import Access
 internal import Essentials
 internal import Groups
 internal import KafkaWire
@@ -29,7 +28,7 @@ struct KafkaGroups: Sendable {
 
     /// Has the group's coordinator answer `input`, if that is this broker.
     func perform<API: KafkaAPI>(
-        _ call: KafkaCall<API>, in group: String, needing operation: AccessOperation = .read,
+        _ call: KafkaCall<API>, in group: String, as operation: GroupOperation,
         _ input: @escaping @Sendable (CallNumber) -> GroupInput,
         completion: @escaping (Result<GroupAnswer, Failure>) -> Void
     ) {
@@ -45,19 +44,9 @@ struct KafkaGroups: Sendable {
         _ request: Kafka.ConsumerGroupHeartbeat.Request,
         for call: KafkaCall<Kafka.ConsumerGroupHeartbeat>
     ) {
-        do throws(Failure) {
-            try groups.authorizer.requireSubscription(
-                to: request.subscribedTopicNames ?? [], pattern: request.subscribedTopicRegex ?? "",
-                of: call.caller)
-        } catch {
-            return call.respond(Kafka.ConsumerGroupHeartbeat.Response(.failure(error)))
-        }
-        let member = MemberHeartbeat(request, from: ClientIdentity(call.caller))
-        perform(call, in: request.groupID) {
-            .heartbeat(member, $0)
-        } completion: { result in
-            call.respond(Kafka.ConsumerGroupHeartbeat.Response(result))
-        }
+        groups.heartbeat(
+            MemberHeartbeat(request, from: ClientIdentity(call.caller)),
+            call.forService { call.respond(Kafka.ConsumerGroupHeartbeat.Response($0)) })
     }
 }
 

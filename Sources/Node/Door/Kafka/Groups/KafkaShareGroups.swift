@@ -56,11 +56,12 @@ struct KafkaShareGroups: Sendable {
         }
     }
 
-    private func admit(_ group: String?, _ member: String?, of caller: Caller) throws(Failure) -> (
-        String, String
-    ) {
+    private func admit(
+        _ group: String?, _ member: String?, to operation: GroupOperation = .consume,
+        of caller: Caller
+    ) throws(Failure) -> (String, String) {
         let (group, member) = (group ?? "", member ?? "")
-        try queues.authorizer.require(.read, .group(group), of: caller)
+        try queues.service.authorize(GroupAccess(operation, group), of: caller)
         try checkGroupName(group)
         try checkMemberNames(member)
         return (group, member)
@@ -71,7 +72,8 @@ struct KafkaShareGroups: Sendable {
     private func heartbeat(
         _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
     ) throws(Failure) -> Kafka.ShareGroupHeartbeat.Response {
-        let (group, id) = try admit(request.groupID, request.memberID, of: call.caller)
+        let (group, id) = try admit(
+            request.groupID, request.memberID, to: .participate, of: call.caller)
         let topics = request.subscribedTopicNames
         guard
             topics.map({ $0.count <= Self.maxCount && $0.allSatisfy { $0.utf8.count < 256 } })
@@ -81,8 +83,9 @@ struct KafkaShareGroups: Sendable {
                 .invalidRequest,
                 "a worker reads at most \(Self.maxCount) topics, with names that topics can have")
         }
-        try queues.authorizer.requireSubscription(to: topics ?? [], pattern: "", of: call.caller)
-        let image = queues.image
+        try queues.service.authorize(
+            GroupAccess(.participate, group, topics: topics ?? []), of: call.caller)
+        let (image, visibility) = (queues.image, queues.service.visibility(for: call.caller))
         return try members.update(.init(group: group, member: id), now: call.eventLoop.now) {
             known throws(Failure) in
             var response = Kafka.ShareGroupHeartbeat.Response(
@@ -93,8 +96,11 @@ struct KafkaShareGroups: Sendable {
                 throw Failure(.unknownMemberID, "this broker does not know the worker; join again")
             }
             member.topics = topics ?? member.topics
+            // A topic whose permission was revoked since the worker subscribed leaves its assignment.
             let counts = Dictionary(
-                member.topics.compactMap { image.topic(named: $0) }.map {
+                visibility.filter(member.topics) { .topic($0) }.compactMap {
+                    image.topic(named: $0)
+                }.map {
                     ($0.id, $0.partitions.count)
                 }
             ) { first, _ in first }
@@ -164,9 +170,11 @@ struct KafkaShareGroups: Sendable {
         var refusals: [TopicPartition: Failure] = [:]
         let verdicts: [Int8: WireVerdict] = [1: .accept, 2: .release, 3: .reject, 4: .renew]
         for said in all {
-            guard let topic = image.topics[said.partition.topic]?.name else {
-                refusals[said.partition] = Failure(
-                    .unknownTopicID, "there is no topic \(said.partition.topic)")
+            let topic: String
+            switch queues.service.topic(said.partition.topic, in: image, for: call.caller) {
+            case .success(let found): topic = found.name
+            case .failure(let error):
+                refusals[said.partition] = error
                 continue
             }
             guard said.first >= 0, said.last >= said.first, said.last - said.first < Int32.max,
@@ -256,7 +264,7 @@ struct KafkaShareGroups: Sendable {
     // MARK: Fetching
 
     private func fetch(_ request: Kafka.ShareFetch.Request, for call: KafkaCall<Kafka.ShareFetch>) {
-        let answered: ServiceCall<ShareAnswer> = call.forService { result in
+        let answered: ServiceCall<ShareAnswer> = call.forWaitingService { result in
             switch result {
             case .success(let answer): call.respond(answer.response)
             case .failure(let error):
@@ -312,12 +320,15 @@ struct KafkaShareGroups: Sendable {
         let image = queues.image
         var (request, answer, asked) = (request, begun, [TopicPartition]())
         for id in wanted.sorted() {
-            guard let topic = image.topics[id.topic], image.partition(id) != nil else {
-                answer[id].error = .unknownTopicID
+            let topic: TopicImage
+            switch queues.service.topic(id.topic, in: image, for: call.caller) {
+            case .success(let found): topic = found
+            case .failure(let error):
+                (answer[id].error, answer[id].errorMessage) = error.kafkaAnswer
                 continue
             }
-            if let denial = queues.authorizer.denial(.read, .topic(topic.name), of: call.caller) {
-                (answer[id].error, answer[id].errorMessage) = denial.kafkaAnswer
+            guard image.partition(id) != nil else {
+                answer[id].error = .unknownTopicID
                 continue
             }
             asked.append(id)

@@ -1,0 +1,90 @@
+internal import Access
+internal import Essentials
+internal import Protocol
+internal import SwiftProtobuf
+
+/// A request that the active controller serves; Kafka's admin requests are translated into these.
+///
+/// The node that the client has called authorizes it, and forwards it in its own name.
+protocol AdminRequest: Message, Sendable {
+    var adminOperation: AdminOperation { get }
+}
+
+extension Authorizer {
+    func require(request: any AdminRequest, of caller: Caller) throws(Failure) {
+        try require(request.adminOperation, of: caller)
+        guard let request = request as? WireAlterAccessRequest, !request.validateOnly else {
+            return
+        }
+        for change in request.changes { audit.asked(caller, for: "\(try AccessChange(change))") }
+        (caller.grants as? Grants)?.exemptBriefly()
+    }
+}
+
+// MARK: Topics and configs
+
+extension WireCreateTopicRequest: AdminRequest {
+    var adminOperation: AdminOperation { .createTopic(name) }
+}
+
+extension WireDeleteTopicRequest: AdminRequest {
+    var adminOperation: AdminOperation { .deleteTopic(name) }
+}
+
+extension WireCreatePartitionsRequest: AdminRequest {
+    var adminOperation: AdminOperation { .createPartitions(topic: name) }
+}
+
+extension WireDescribeConfigsRequest: AdminRequest {
+    var adminOperation: AdminOperation {
+        .describeConfigs(topic: resourceType == .topic ? resourceName : nil)
+    }
+}
+
+extension WireAlterConfigsRequest: AdminRequest {
+    var adminOperation: AdminOperation {
+        .alterConfigs(topic: resourceType == .topic ? resourceName : nil)
+    }
+}
+
+// MARK: The cluster
+
+protocol DescribingCluster: AdminRequest {}
+
+extension DescribingCluster {
+    var adminOperation: AdminOperation { .describeCluster }
+}
+
+extension WireDescribeAccessRequest: DescribingCluster {}
+extension WireDescribeClusterRequest: DescribingCluster {}
+extension WireDescribeFeaturesRequest: DescribingCluster {}
+extension WireDescribeLoadRequest: DescribingCluster {}
+extension WireDescribeQuorumRequest: DescribingCluster {}
+extension WirePlanDrainRequest: DescribingCluster {}
+
+protocol DescribingMetadata: AdminRequest {}
+
+extension DescribingMetadata {
+    var adminOperation: AdminOperation { .describeMetadata }
+}
+
+extension WireDescribeChangesRequest: DescribingMetadata {}
+extension WireDumpMetadataRequest: DescribingMetadata {}
+extension WireShowMetadataRequest: DescribingMetadata {}
+
+protocol AlteringCluster: AdminRequest {}
+
+extension AlteringCluster {
+    var adminOperation: AdminOperation { .alterCluster }
+}
+
+extension WireAddVoterRequest: AlteringCluster {}
+extension WireAlterAccessRequest: AlteringCluster {}
+extension WireAlterPartitionReassignmentsRequest: AlteringCluster {}
+extension WireElectLeadersRequest: AlteringCluster {}
+extension WireRemoveVoterRequest: AlteringCluster {}
+extension WireRestoreTopicRequest: AlteringCluster {}
+extension WireTransferLeadershipRequest: AlteringCluster {}
+extension WireUnregisterBrokerRequest: AlteringCluster {}
+extension WireUpdateFeaturesRequest: AlteringCluster {}
+extension WireValidateVoterChangeRequest: AlteringCluster {}

@@ -1,0 +1,55 @@
+internal import Controller
+internal import Essentials
+internal import Metadata
+internal import Protocol
+internal import SwiftProtobuf
+
+/// Authorizes administrative requests on a broker, and forwards them to the active controller.
+struct ClusterService: Sendable {
+    private let metadata: BrokerMetadata
+    private let forwarder: ActiveControllerForwarder
+    private let authorizer: Authorizer
+
+    init(metadata: BrokerMetadata, forwarder: ActiveControllerForwarder, authorizer: Authorizer) {
+        self.metadata = metadata
+        self.forwarder = forwarder
+        self.authorizer = authorizer
+    }
+
+    /// Checks an operation that this broker serves itself, or has to prepare before it can call `send`.
+    func authorize(_ operation: AdminOperation, of caller: Caller) throws(Failure) {
+        try authorizer.require(operation, of: caller)
+    }
+
+    /// Checks a request that is forwarded as it is.
+    func authorize(request: any AdminRequest, of caller: Caller) throws(Failure) {
+        try authorizer.require(request: request, of: caller)
+    }
+
+    /// Returns this broker's metadata, for an operation that is served from them.
+    func image(for operation: AdminOperation, of caller: Caller) throws(Failure) -> MetadataImage {
+        try authorize(operation, of: caller)
+        return metadata.current
+    }
+
+    /// Authorizes a request, and returns the active controller's response.
+    func send<Response: Message & Sendable>(
+        _ request: some AdminRequest, to path: String, timeout: Duration, for caller: Caller
+    ) async throws(Failure) -> Response {
+        try authorize(request: request, of: caller)
+        do {
+            return try await forwarder.call(path, request, timeout: timeout)
+        } catch {
+            throw Failure(error)
+        }
+    }
+
+    @discardableResult
+    func createTopic(
+        _ topic: NewTopic, validateOnly: Bool = false, for caller: Caller
+    ) async throws -> WireCreateTopicResponse {
+        try authorize(.createTopic(topic.name), of: caller)
+        return try await ControllerClient(forwarder: forwarder)
+            .createTopic(topic, validateOnly: validateOnly)
+    }
+}
