@@ -137,6 +137,23 @@ groups:
           description: >-
             Lines "a call took long" in the brokers' logs name clients and trace ids. Compare the brokers' disks, their
             CPU time and `millrace_event_loop_delay_seconds`; `millrace topic hot` shows what is busy.
+      - alert: MillraceMemoryExhausted
+        expr: millrace_memory_pool_exhausted_seconds > 120
+        labels: { severity: warning }
+        annotations:
+          summary: "The memory pool {{ $labels.pool }} of {{ $labels.instance }} has been exhausted for {{ $value | humanizeDuration }}."
+          description: >-
+            `millrace cluster health` names the address that holds the most, and the pool's setting. Stop or throttle that
+            client, or raise the setting.
+      - alert: MillraceConnectionsEvicted
+        expr: rate(millrace_memory_pool_evictions_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps closing connections to free memory of the pool {{ $labels.pool }}."
+          description: >-
+            Lines "closed a connection to free memory" in its log name the address and the setting. Stop that client, or
+            raise the setting.
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }

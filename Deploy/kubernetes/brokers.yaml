@@ -43,6 +43,7 @@ spec:
             - { name: MILLRACE_PROCESS_ROLES, value: broker }
             - { name: MILLRACE_LISTENERS, value: "SASL_SSL://:9092" }
             - { name: MILLRACE_ADVERTISED_LISTENERS, value: "SASL_SSL://$(ADDRESS)" }
+            - { name: MILLRACE_MAX_CONNECTIONS, value: "4000" }
             - { name: MILLRACE_BOOTSTRAP, value: "$(ADDRESS)" }
             - { name: MILLRACE_PROFILE, value: /etc/millrace/operator.properties }
           volumeMounts: &mounts
@@ -61,7 +62,8 @@ spec:
           securityContext: *confined
           ports: [{ name: millrace, containerPort: 9092 }]
           resources:
-            requests: { cpu: "1", memory: 2Gi }
+            # ../memory.md derives the memory from the settings.
+            requests: { cpu: "1", memory: 4Gi }
           startupProbe:
             httpGet: { scheme: HTTPS, port: millrace, path: /healthz }
             periodSeconds: 5

@@ -43,6 +43,10 @@ spec:
             - { name: MILLRACE_PROCESS_ROLES, value: controller }
             - { name: MILLRACE_LISTENERS, value: "SASL_SSL://:9093" }
             - { name: MILLRACE_ADVERTISED_LISTENERS, value: "SASL_SSL://$(ADDRESS)" }
+            - { name: MILLRACE_MAX_CONNECTIONS, value: "1000" }
+            - { name: MILLRACE_QUEUED_MAX_REQUEST_BYTES, value: "67108864" }
+            - { name: MILLRACE_QUEUED_MAX_RESPONSE_BYTES, value: "67108864" }
+            - { name: MILLRACE_QUEUED_MAX_UNAUTHENTICATED_BYTES, value: "33554432" }
             - { name: MILLRACE_BOOTSTRAP, value: "$(ADDRESS)" }
             - { name: MILLRACE_PROFILE, value: /etc/millrace/operator.properties }
           volumeMounts: &mounts
@@ -61,7 +65,8 @@ spec:
           securityContext: *confined
           ports: [{ name: millrace, containerPort: 9093 }]
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
+            # ../memory.md derives the memory from the settings.
+            requests: { cpu: 250m, memory: 1Gi }
           startupProbe:
             httpGet: { scheme: HTTPS, port: millrace, path: /healthz }
             periodSeconds: 5

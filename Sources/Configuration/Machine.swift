@@ -35,6 +35,13 @@ package func availableCores() -> Int {
     return cores
 }
 
+/// Returns freed memory to the system, with glibc's `malloc_trim`; other libraries have none.
+package func trimHeap() {
+    // The Swift module of glibc leaves the function out.
+    guard let symbol = dlsym(nil, "malloc_trim") else { return }
+    _ = unsafeBitCast(symbol, to: (@convention(c) (Int) -> Int32).self)(0)
+}
+
 /// The text of a small file; a configuration of more than 1 MiB is a mistake.
 package func readFile(_ path: String) throws(ConfigurationError) -> String {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)

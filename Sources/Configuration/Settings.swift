@@ -592,7 +592,10 @@ package struct Settings: Sendable {
         "max.connections.per.ip", .optional(.integer(1...1 << 20)), default: Int?.none, "no limit",
         documentation:
             "The most connections that one address has open at a listener; further ones are refused. "
-            + "Those of other nodes count, too.")
+            + "Those of other nodes do not count.")
+    package let maxConnectionsByHost = Setting(
+        "max.connections.per.ip.overrides", .hostCounts, default: [String: Int](),
+        documentation: "Other values of max.connections.per.ip for some addresses or host names.")
     package let connectionsMaxIdle = Setting(
         "connections.max.idle.ms", .milliseconds(1_000...Int64(Int32.max)),
         default: .seconds(600),
@@ -605,12 +608,18 @@ package struct Settings: Sendable {
     package let queuedMaxRequestBytes = Setting(
         "queued.max.request.bytes", .bytes(1 << 20...1 << 40), default: 512 << 20,
         documentation:
-            "The memory for requests until they are answered, and for what is unpacked of them; "
-            + "connections wait beyond it.")
+            "The memory for requests until they are answered; from half of it on, large requests wait. "
+            + "The limits of fetch sessions, decompression and node traffic follow from it.")
     package let queuedMaxResponseBytes = Setting(
-        "queued.max.response.bytes", .bytes(1 << 20...1 << 40), default: 128 << 20,
+        "queued.max.response.bytes", .bytes(1 << 20...1 << 40), default: 256 << 20,
         documentation:
-            "The memory for answers to consumers until they are sent; fetches wait beyond it.")
+            "The memory for responses until they are sent; from half of it on, fetches get less or wait."
+    )
+    package let queuedMaxUnauthenticatedBytes = Setting(
+        "queued.max.unauthenticated.bytes", .bytes(1 << 20...1 << 40), default: 64 << 20,
+        documentation:
+            "The memory for connections that have yet to authenticate, at least 64 KiB each; beyond it "
+            + "the oldest and largest are closed.")
 
     // MARK: What a node tells of itself
 
@@ -639,6 +648,23 @@ extension Settings {
     /// All properties above, in their order.
     static let declarations: [any DeclaredSetting] =
         Mirror(reflecting: all).children.compactMap { $0.value as? any DeclaredSetting }
+}
+
+extension SettingType<[String: Int]> {
+    fileprivate static var hostCounts: Self {
+        .text(
+            "host:count, separated by commas",
+            read: { text in
+                var counts: [String: Int] = [:]
+                for item in ValueForm.items(of: text) {
+                    guard let colon = item.lastIndex(of: ":"), colon > item.startIndex,
+                        let count = Int(item[colon...].dropFirst()), count >= 0
+                    else { return nil }
+                    counts[String(item[..<colon]).filter { $0 != "[" && $0 != "]" }] = count
+                }
+                return counts
+            }, write: { $0.sorted(by: <).map { "\($0):\($1)" }.joined(separator: ",") })
+    }
 }
 
 extension SettingType<[Endpoint]> {

@@ -64,6 +64,9 @@ struct FrameJudge: Sendable {
         case FrameHeader.Kind.resetStream:
             // nghttp2 has a limit of its own on these.
             return .handle
+        case FrameHeader.Kind.goAway where frame.length > maxHeaderFrameBytes:
+            // nghttp2 would buffer all of its debug data.
+            return .refuse(.frameSizeError, "a GOAWAY frame is too large")
         default:
             return spend(now) ? .handle : Self.flood
         }

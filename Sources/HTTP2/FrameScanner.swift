@@ -4,6 +4,7 @@ struct FrameHeader: Equatable, Sendable {
         static let data: UInt8 = 0x0
         static let headers: UInt8 = 0x1
         static let resetStream: UInt8 = 0x3
+        static let goAway: UInt8 = 0x7
         static let continuation: UInt8 = 0x9
     }
 

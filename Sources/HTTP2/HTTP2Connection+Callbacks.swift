@@ -6,6 +6,7 @@ extension HTTP2Connection {
     func beganHeaders(_ frame: UnsafePointer<nghttp2_frame>) -> Int32 {
         guard let session else { return 0 }
         headerBlock.start()
+        isInHeaderBlock = true
         guard role == .server, frame.pointee.headers.cat == NGHTTP2_HCAT_REQUEST else { return 0 }
         let id = frame.pointee.hd.stream_id
         let stream = HTTP2Stream(id: id, connection: self)
@@ -31,6 +32,7 @@ extension HTTP2Connection {
 
     func receivedFrame(_ session: OpaquePointer, _ frame: UnsafePointer<nghttp2_frame>) {
         guard !isEnded else { return }
+        isInHeaderBlock = false
         let header = frame.pointee.hd
         switch nghttp2_frame_type(UInt32(header.type)) {
         case NGHTTP2_HEADERS:
@@ -103,7 +105,10 @@ extension HTTP2Connection {
             else { return }
             // The answer is complete before the request is: ask the peer to stop (RFC 9113, 8.1),
             // but in a moment, since some (curl 7.88) lose an answer that a reset follows at once.
-            _ = eventLoop.scheduleTask(in: .seconds(1)) { stream.reset(.noError) }
+            // The timer holds only the id, because the memory of a closed stream is no longer counted.
+            _ = eventLoop.scheduleTask(in: .seconds(1)) { [id = stream.id] in
+                self.session.flatMap { SessionCallbacks.stream($0, id) }?.reset(.noError)
+            }
         }
     }
 

@@ -44,7 +44,24 @@ extension HTTP2Connection {
         guard let session = self.session else { return }
         if nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0 {
             linger()
+        } else {
+            reportOverhead()
         }
+    }
+
+    /// Tells a server's delegate what the connection holds beyond what every connection does.
+    func reportOverhead() {
+        guard role == .server, let session else { return }
+        // Frames that a peer does not read queue up in nghttp2, each with a stream that it ends.
+        var bytes = nghttp2_session_get_outbound_queue_size(session) << 10
+        // nghttp2 buffers a name and a value of up to 64 KiB each, more once they are decompressed.
+        if isInHeaderBlock { bytes += 256 << 10 }
+        if case .postponed(let rest) = input { bytes += Int(rest.storageCapacity) }
+        if output.capacity > 16 << 10 { bytes += output.capacity }
+        guard bytes != reportedOverhead else { return }
+        let change = bytes - reportedOverhead
+        reportedOverhead = bytes
+        delegate?.connection(self, overheadChangedBy: change)
     }
 
     /// Moves frames from nghttp2 to the channel; returns how many bytes.
@@ -80,7 +97,6 @@ extension HTTP2Connection {
             return NGHTTP2_ERR_WOULDBLOCK
         }
         append(UnsafeRawBufferPointer(start: header, count: FrameHeader.size))
-        queuedBytes -= length
         stream.dequeue(length) { head, headCount, body in
             if headCount > 0 {
                 withUnsafeBytes(of: head) { bytes in

@@ -67,7 +67,10 @@ extension HTTP2Connection {
         if streams.isEmpty, newestStreamID == newestStreamAtCheck {
             headerBlock.free()
             output.free()
+        } else if output.count == 0, output.capacity > 16 << 10 {
+            output.free()
         }
+        reportOverhead()
         newestStreamAtCheck = newestStreamID
     }
 

@@ -18,7 +18,6 @@ extension HTTP2Connection {
             last.index = stream.index
         }
         stream.pieces = []
-        queuedBytes -= stream.queuedBytes
         stream.queuedBytes = 0
         let streamDelegate = stream.delegate
         stream.delegate = nil

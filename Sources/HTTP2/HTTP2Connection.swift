@@ -26,8 +26,14 @@ package protocol HTTP2ConnectionDelegate: AnyObject {
     func connectionCapacityChanged(_ connection: HTTP2Connection)
     /// A stream is over, and its delegate knows.
     func connection(_ connection: HTTP2Connection, closed stream: HTTP2Stream)
+    /// The memory that the peer makes the connection hold beside its streams has changed by `bytes`.
+    func connection(_ connection: HTTP2Connection, overheadChangedBy bytes: Int)
     /// Nothing follows; every stream has been closed before.
     func connectionEnded(_ connection: HTTP2Connection, _ end: HTTP2ConnectionEnd)
+}
+
+extension HTTP2ConnectionDelegate {
+    package func connection(_ connection: HTTP2Connection, overheadChangedBy bytes: Int) {}
 }
 
 /// One HTTP/2 connection, either end: an nghttp2 session as a channel handler.
@@ -82,8 +88,6 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     package internal(set) var hasPeerSettings = false
 
     package internal(set) var streams: [HTTP2Stream] = []
-    /// Bytes of all streams that wait to be sent.
-    package internal(set) var queuedBytes = 0
     /// The streams whose delegates are to be told that they are writable again.
     var writableStreams: [HTTP2Stream] = []
 
@@ -95,6 +99,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     var isInReadCycle = false
     /// The header block that is arriving; blocks are never interleaved.
     let headerBlock: HeaderBlock
+    var isInHeaderBlock = false
     /// Judge a client's frames before nghttp2 handles them.
     var judge: FrameJudge
     var scanner: FrameScanner
@@ -104,6 +109,8 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     /// Bytes that were handed to the channel since it was last flushed, or are in `output`.
     var unflushedBytes = 0
     var isDrainScheduled = false
+    /// The overhead as the delegate knows it.
+    var reportedOverhead = 0
 
     // Whether the peer lives.
     var lastHeard: NIODeadline

@@ -136,7 +136,6 @@ package final class HTTP2Stream: @unchecked Sendable {
             pieces.append(head)
         }
         if let owner, queuedBytes > before { pieces[pieces.count - 1].owner = owner }
-        connection.queuedBytes += queuedBytes - before
         if queuedBytes >= connection.settings.maxQueuedBytes { isWaitingForWritable = true }
         resume()
     }
@@ -153,6 +152,13 @@ package final class HTTP2Stream: @unchecked Sendable {
     package func reset(_ code: HTTP2ErrorCode) {
         guard let connection else { return }
         connection.submitReset(self, code)
+    }
+
+    /// Ends the stream with REFUSED_STREAM, and frees its header fields at once.
+    package func refuse() {
+        headers = HTTP2Headers()
+        delegate = nil
+        reset(.refusedStream)
     }
 
     /// Gives the peer `count` bytes of this stream's window back.

@@ -9,6 +9,8 @@ struct OutputBuffer {
     /// Bytes that the channel does not have yet.
     var count: Int { isHandedOver ? 0 : bytes.readableBytes }
 
+    var capacity: Int { bytes.capacity }
+
     mutating func append(_ more: UnsafeRawBufferPointer) {
         prepare()
         bytes.writeBytes(more)

@@ -25,28 +25,29 @@ package final class Listener: Sendable {
     ///   - name: as in `listeners`, for access rules and logs.
     ///   - entrance: the door that every connection has to pass first, such as TLS.
     ///   - doors: the protocols that are served. The first one that recognizes a client gets it.
+    ///   - memory: the budget in which each connection gets an account.
     /// - Throws: what the system says, such as `EADDRINUSE` in an `IOError`.
     package static func start(
         host: String, port: Int, name: String = "PLAINTEXT", entrance: (any Door)? = nil,
         doors: [any Door],
-        limits: PortLimits = PortLimits(), group: any EventLoopGroup, logger: Logger
+        limits: PortLimits = PortLimits(), memory: MemoryBudget = MemoryBudget(),
+        group: any EventLoopGroup, logger: Logger
     ) async throws -> Listener {
-        let connections = OpenConnections(
-            limit: limits.maxConnections, hostLimit: limits.maxConnectionsPerHost, logger: logger)
+        let connections = try OpenConnections(limits, logger: logger)
         let reception = Reception(doors: doors)
         let channel = try await ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.writeBufferWaterMark, value: SocketOptions.writeBufferWaterMark)
-            .childChannelOption(.recvAllocator, value: SocketOptions.recvAllocator)
             .childChannelOption(.maxMessagesPerRead, value: SocketOptions.maxMessagesPerRead)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let connection = PortConnection(
                         channel, listener: name, reception: reception, limits: limits,
-                        logger: logger)
-                    connections.add(connection)
+                        memory: memory, logger: logger)
+                    guard connections.add(connection) else { return }
+                    try connection.start()
                     try connection.recognize(only: entrance)
                 }
             }

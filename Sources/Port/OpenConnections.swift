@@ -4,16 +4,27 @@ internal import NIOCore
 internal import Synchronization
 
 /// The open connections of a port: bounds how many there are, and ends them all with the port.
+///
+/// The connections of nodes are counted apart from those of clients. A node is only known by its first request, so an
+/// address from which a node has connected before may exceed the limits on probation.
 final class OpenConnections: Sendable {
     private struct State {
         var connections: [ObjectIdentifier: PortConnection] = [:]
-        /// How many of them each IP address has; no entry is 0.
+        /// The connections that count against the limits, and how many of them each IP address has; no entry is 0.
+        var clients: Set<ObjectIdentifier> = []
         var countsByHost: [String: Int] = [:]
+        var nodeHosts: Set<String> = []
         var isStopping = false
         /// When idle connections were closed last to make room.
         var madeRoomAt: NIODeadline?
         /// When the log was told last of a host with too many connections.
         var warnedAt: NIODeadline?
+
+        mutating func removeClient(_ id: ObjectIdentifier, at host: String) {
+            guard clients.remove(id) != nil else { return }
+            let left = countsByHost[host, default: 1] - 1
+            countsByHost[host] = left > 0 ? left : nil
+        }
     }
 
     /// What to do with a new connection.
@@ -25,30 +36,48 @@ final class OpenConnections: Sendable {
         case refusedForHost(isLogged: Bool)
     }
 
+    private static let maxNodes = 4096
     private static let pauseBetweenRoomMaking = TimeAmount.seconds(1)
     private static let pauseBetweenWarnings = TimeAmount.seconds(10)
 
     private let limit: Int
-    private let hostLimit: Int
+    private let defaultHostLimit: Int
+    private let hostLimits: [String: Int]
     private let logger: Logger
 
     /// A lock, because connections come and go on all event loops; taken once each time.
     private let state = Mutex(State())
 
-    init(limit: Int, hostLimit: Int?, logger: Logger) {
-        self.limit = limit
-        self.hostLimit = hostLimit ?? .max
+    /// - Throws: `INVALID_CONFIG` if a host with a limit of its own cannot be resolved.
+    init(_ limits: PortLimits, logger: Logger) throws(Failure) {
+        var hostLimits: [String: Int] = [:]
+        for (host, limit) in limits.maxConnectionsByHost.sorted(by: <) {
+            guard let ip = (try? SocketAddress.makeAddressResolvingHost(host, port: 0))?.ipAddress
+            else {
+                throw Failure(
+                    .invalidConfig,
+                    "max.connections.per.ip.overrides names '\(host)', which cannot be resolved; "
+                        + "correct it, or give the IP address")
+            }
+            hostLimits[ip] = limit
+        }
+        self.hostLimits = hostLimits
+        limit = limits.maxConnections
+        defaultHostLimit = limits.maxConnectionsPerHost ?? .max
         self.logger = logger
     }
 
     var count: Int { state.withLock { $0.connections.count } }
 
     /// Counts the connection until it is closed, or closes it if there are too many.
-    func add(_ connection: PortConnection) {
+    ///
+    /// - Returns: whether the connection stays open.
+    func add(_ connection: PortConnection) -> Bool {
         let channel = connection.channel
         let id = ObjectIdentifier(channel)
         let now = channel.eventLoop.now
         let host = connection.caller.host
+        let hostLimit = hostLimits[host] ?? defaultHostLimit
         let verdict = state.withLock { state -> Verdict in
             guard !state.isStopping else { return .refused(idleCandidates: []) }
             guard state.countsByHost[host, default: 0] < hostLimit else {
@@ -58,8 +87,9 @@ final class OpenConnections: Sendable {
                 state.warnedAt = now
                 return .refusedForHost(isLogged: true)
             }
-            guard state.connections.count >= limit else {
+            guard state.clients.count >= limit else {
                 state.connections[id] = connection
+                state.clients.insert(id)
                 state.countsByHost[host, default: 0] += 1
                 return .taken
             }
@@ -67,26 +97,50 @@ final class OpenConnections: Sendable {
                 return .refused(idleCandidates: [])
             }
             state.madeRoomAt = now
-            return .refused(idleCandidates: Array(state.connections.values))
+            return .refused(idleCandidates: state.clients.compactMap { state.connections[$0] })
         }
         switch verdict {
-        case .taken:
-            channel.closeFuture.whenComplete { _ in
-                self.state.withLock { state in
-                    state.connections[id] = nil
-                    let left = state.countsByHost[host, default: 1] - 1
-                    state.countsByHost[host] = left > 0 ? left : nil
-                }
-            }
+        case .taken: break
         case .refusedForHost(let isLogged):
-            channel.close(promise: nil)
-            guard isLogged else { return }
+            guard isLogged else { break }
             logger.warning(
                 "refused a connection: max.connections.per.ip is reached",
                 metadata: ["host": "\(host)", "max.connections.per.ip": "\(hostLimit)"])
         case .refused(let idleCandidates):
-            channel.close(promise: nil)
             if !idleCandidates.isEmpty { makeRoom(idleCandidates) }
+        }
+        let (isOpen, isOnProbation) = state.withLock { state in
+            if case .taken = verdict { return (true, false) }
+            // Whoever may pass for a node still cannot open connections without bound.
+            guard !state.isStopping, state.nodeHosts.contains(host),
+                state.connections.count - state.clients.count < max(limit, Self.maxNodes)
+            else { return (false, false) }
+            state.connections[id] = connection
+            return (true, true)
+        }
+        guard isOpen else {
+            channel.close(promise: nil)
+            return false
+        }
+        connection.isOnProbation = isOnProbation
+        connection.onNode = { self.markAsNode(id, at: host) }
+        channel.closeFuture.whenComplete { _ in
+            self.state.withLock { state in
+                state.connections[id] = nil
+                state.removeClient(id, at: host)
+            }
+        }
+        return true
+    }
+
+    private func markAsNode(_ id: ObjectIdentifier, at host: String) {
+        state.withLock { state in
+            if state.connections.count - state.clients.count < max(limit, Self.maxNodes) {
+                state.removeClient(id, at: host)
+            }
+            // In a container cluster the addresses of nodes change with every restart.
+            if state.nodeHosts.count == Self.maxNodes { state.nodeHosts = [] }
+            state.nodeHosts.insert(host)
         }
     }
 

@@ -17,6 +17,13 @@ package final class PortConnection: @unchecked Sendable {
     /// What is known of the client; a door that unwraps the connection may add to it, before the next door
     /// reads it.
     package var caller: Caller
+    /// Counts what is held for the connection; its door calls `authenticate` once the client is known.
+    package let memory: MemoryAccount
+    package let readSize = ReadSize()
+    /// The connection is above a limit, and is closed unless its first request shows that it is a node's.
+    package internal(set) var isOnProbation = false
+    /// Tells the listener that the connection is a node's.
+    var onNode: (() -> Void)?
 
     private let reception: Reception
     private let limits: PortLimits
@@ -28,10 +35,13 @@ package final class PortConnection: @unchecked Sendable {
 
     /// So many checks make up `maxIdleTime`.
     private static let checksUntilIdle = 8
+    /// What an unauthenticated connection counts for its buffers and the state of TLS and HTTP/2.
+    static let fixedBytes = 64 << 10
+    private static let probationTime = TimeAmount.seconds(1)
 
     init(
         _ channel: any Channel, listener: String, reception: Reception, limits: PortLimits,
-        logger: Logger
+        memory: MemoryBudget = MemoryBudget(), logger: Logger
     ) {
         self.channel = channel
         self.reception = reception
@@ -39,6 +49,29 @@ package final class PortConnection: @unchecked Sendable {
         self.logger = logger
         caller = Caller(
             address: channel.peerName, listener: listener, connection: ObjectIdentifier(channel))
+        let account = memory.openAccount(for: caller) {
+            // In a later turn, because the eviction may come from inside one of the channel's handlers.
+            channel.eventLoop.execute { channel.close(promise: nil) }
+        }
+        self.memory = account
+        channel.closeFuture.whenComplete { _ in account.close() }
+    }
+
+    /// Prepares a connection that the listener has accepted.
+    func start() throws {
+        memory.take(Self.fixedBytes, from: .unauthenticated)
+        try channel.syncOptions?.setOption(
+            .recvAllocator, value: ReceiveBuffers(size: readSize, account: memory))
+        guard isOnProbation else { return }
+        channel.eventLoop.scheduleTask(in: Self.probationTime) {
+            if self.isOnProbation { self.channel.close(promise: nil) }
+        }
+    }
+
+    /// Records that a node uses the connection, which then counts against no limit of clients (X2).
+    package func markAsNode() {
+        isOnProbation = false
+        onNode.take()?()
     }
 
     /// Finds out from the next bytes that reach the end of the pipeline what the client speaks.

@@ -21,6 +21,9 @@ package struct TLSDoor: Door {
             guard case .success(let certificate?) = handshake else { return }
             connection.caller = identify(connection.caller, certificate)
         }
+        try connection.channel.pipeline.syncOperations.addHandler(TLSWriteSplitter())
+        // NIOSSL keeps a buffer that is as large as the largest read.
+        connection.readSize.maxBytes = 64 << 10
         return .unwrapped
     }
 }

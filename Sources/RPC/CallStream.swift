@@ -12,6 +12,8 @@ protocol CallStream: AnyObject {
     /// Whether it has the trailers that gRPC needs.
     var carriesGRPC: Bool { get }
     var isLeftByPeer: Bool { get }
+    /// Whether it still keeps its call, and will release the call's header fields when it is over.
+    var isAttached: Bool { get }
     var hasSentHeaders: Bool { get }
     var isWritable: Bool { get }
     var queuedBytes: Int { get }
@@ -23,6 +25,8 @@ protocol CallStream: AnyObject {
     func send(head: UInt64, headCount: Int, _ buffers: [ByteBuffer], holding owner: AnyObject?)
     func finish(trailers: HTTP2Headers?)
     func reset(_ code: HTTP2ErrorCode)
+    /// Ends a call that was not admitted, so that nothing is kept of it.
+    func refuse(_ call: ServerCall)
 }
 
 extension CallStream {
@@ -37,8 +41,14 @@ extension CallStream {
 
 extension HTTP2Stream: CallStream {
     var carriesGRPC: Bool { true }
+    var isAttached: Bool { delegate != nil }
 
     func attach(_ call: ServerCall) { delegate = call }
+
+    func refuse(_ call: ServerCall) {
+        call.cancel()
+        refuse()
+    }
 }
 
 /// What carries the calls of one client's connection.

@@ -8,4 +8,8 @@ package protocol CallerCheck: Sendable {
     func isCurrent(_ caller: Caller) -> Bool
     /// Refuses a caller who may not call `path`, whatever the request says.
     func admit(_ caller: Caller, to path: String) throws(Failure)
+    /// Whether the caller has yet to authenticate on a listener that requires it.
+    func isUnauthenticated(_ caller: Caller) -> Bool
+    /// Whether only nodes call `path`.
+    func isNodeMethod(_ path: String) -> Bool
 }

@@ -18,6 +18,7 @@ enum MessageFraming {
         case compressed
         case badFlag(UInt8)
         case tooLarge(Int)
+        case noMemory
     }
 
     /// Puts messages together from the bytes of a stream; each byte is copied once.
@@ -36,15 +37,18 @@ enum MessageFraming {
         var announcedBytes: Int { message.readableBytes + missing }
 
         /// Takes bytes off the front of `bytes`; returns a message when one is complete.
+        ///
+        /// - Parameter admit: is asked with the length of each message before memory is taken for it.
         mutating func next(
-            _ bytes: inout UnsafeRawBufferPointer, maxMessageBytes: Int
+            _ bytes: inout UnsafeRawBufferPointer, maxMessageBytes: Int,
+            admit: (Int) -> Bool = { _ in true }
         ) throws(Failure) -> ByteBuffer? {
             while prefixCount < prefixBytes {
                 guard let byte = bytes.first else { return nil }
                 bytes = UnsafeRawBufferPointer(rebasing: bytes.dropFirst())
                 prefix = prefix << 8 | UInt64(byte)
                 prefixCount += 1
-                if prefixCount == prefixBytes { try start(maxMessageBytes) }
+                if prefixCount == prefixBytes { try start(maxMessageBytes, admit) }
             }
             let count = min(missing, bytes.count)
             if count > 0 {
@@ -60,12 +64,14 @@ enum MessageFraming {
             return complete
         }
 
-        private mutating func start(_ maxMessageBytes: Int) throws(Failure) {
+        private mutating func start(_ maxMessageBytes: Int, _ admit: (Int) -> Bool) throws(Failure)
+        {
             let flag = UInt8(truncatingIfNeeded: prefix >> 32)
             let length = Int(prefix & 0xffff_ffff)
             if flag == 1 { throw .compressed }
             if flag != 0 { throw .badFlag(flag) }
             if length > maxMessageBytes { throw .tooLarge(length) }
+            guard admit(length) else { throw .noMemory }
             missing = length
             if length > 0 {
                 message.reserveCapacity(min(length, MessageFraming.firstReservation))
@@ -91,6 +97,13 @@ extension Failure {
             self.init(
                 .messageTooLarge,
                 "a message of \(size) bytes is larger than the limit of \(maxMessageBytes)")
+        case .noMemory:
+            self = .memoryExhausted
         }
     }
+
+    static let memoryExhausted = Failure(
+        status: .resourceExhausted, code: .throttlingQuotaExceeded,
+        "the node has no memory for this request, and has not processed it; retry with a backoff, "
+            + "or raise queued.max.request.bytes")
 }

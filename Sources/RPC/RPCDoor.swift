@@ -10,7 +10,8 @@ package import Telemetry
 package struct RPCDoor: Door {
     private let routes: RouteTable
     private let limits: RPCLimits
-    private let memory: RequestMemory
+    /// The numbers of the routes that only nodes call.
+    private let nodeRoutes: Set<Int>
     private let logger: Logger
     private let log: CallLog
     private let callers: (any CallerCheck)?
@@ -18,18 +19,18 @@ package struct RPCDoor: Door {
     package let meters: CallMeters
 
     /// - Parameters:
-    ///   - memory: counts the requests; one of the limits' size unless given.
     ///   - log: is told of slow and failed calls; unless given, of those that take more than a second.
     ///   - callers: tells who calls; without it everybody is served, as nobody in particular.
     package init(
-        _ router: Router, limits: RPCLimits = RPCLimits(), memory: RequestMemory? = nil,
+        _ router: Router, limits: RPCLimits = RPCLimits(),
         log: CallLog? = nil, callers: (any CallerCheck)? = nil, logger: Logger
     ) {
         self.log = log ?? CallLog(slowTime: .seconds(1), logger: logger)
         routes = RouteTable(router)
         self.limits = limits
         self.callers = callers
-        self.memory = memory ?? RequestMemory(limit: limits.maxBufferedRequestBytesInAll)
+        nodeRoutes = Set(
+            router.routes.values.filter { callers?.isNodeMethod($0.path) == true }.map(\.number))
         self.logger = logger
         meters = CallMeters(protocol: "http", methods: router.methodNames)
     }
@@ -45,15 +46,16 @@ package struct RPCDoor: Door {
         let calls = makeServerConnection(for: connection)
         let http2 = HTTP2Connection(
             role: .server, settings: limits.http2, eventLoop: calls.eventLoop, delegate: calls)
-        try connection.channel.pipeline.syncOperations.addHandler(http2)
+        try connection.channel.pipeline.syncOperations.addHandlers(calls.unsent, http2)
         return .served(calls)
     }
 
     func makeServerConnection(for connection: PortConnection) -> ServerConnection {
         let eventLoop = connection.channel.eventLoop
         return ServerConnection(
-            routes: routes, limits: limits, memory: memory, meter: meters.meter(of: eventLoop),
+            routes: routes, nodeRoutes: nodeRoutes, limits: limits,
+            meter: meters.meter(of: eventLoop),
             log: log, callers: callers,
-            caller: connection.caller, eventLoop: eventLoop, logger: logger)
+            port: connection, logger: logger)
     }
 }

@@ -16,13 +16,8 @@ package struct RPCLimits: Sendable, Hashable {
     package var maxFrameSize = 1 << 20
     /// A stream with this many bytes queued for sending is not writable until half of them left.
     package var maxQueuedBytes = 1 << 20
-    /// Request bytes of unfinished calls a server holds for one connection before it stops reading.
+    /// Bytes of complete requests that a server holds for one connection before it withholds the window.
     package var maxBufferedRequestBytes = 128 << 20
-    /// Request bytes that a server holds for all its connections before it stops reading; each connection may
-    /// still send what is left of its window.
-    package var maxBufferedRequestBytesInAll = 512 << 20
-    /// Answer bytes that may wait to be sent on one connection before the server refuses new calls.
-    package var maxQueuedAnswerBytes = 256 << 20
     /// A server gives up a request of which less than a kilobyte has arrived in this time.
     package var maxRequestPause: Duration = .seconds(30)
     /// Calls that may wait for a client's connection.

@@ -1,6 +1,7 @@
 internal import Essentials
 internal import HTTP2
 internal import NIOCore
+internal import Port
 
 /// Takes the request in and hands it to its handler.
 extension ServerCall {
@@ -108,57 +109,54 @@ extension ServerCall {
         // The stream's window is returned at once: the limit on a message's size bounds what one stream can
         // make the server hold.
         stream.consume(bytes.count)
-        guard isReceiving else {
-            connection.discarded(bytes.count)
-            return
-        }
+        defer { connection.received(bytes.count) }
+        guard isReceiving else { return }
+        receivedBytes += bytes.count
         let limit = maxRequestBytes
-        var isHandled = false
+        let size = request.readableBytes + bytes.count
         if isGRPC {
             do throws(MessageFraming.Failure) {
                 if isDialogue {
-                    isHandled = try receiveMessages(bytes, limit: limit)
+                    try receiveMessages(bytes, limit: limit)
                 } else {
                     try receiveFramed(bytes, limit: limit)
                 }
             } catch {
                 fail(Failure(error, maxMessageBytes: limit))
             }
-        } else if request.readableBytes + bytes.count > limit {
-            let size = request.readableBytes + bytes.count
+        } else if size > limit {
             fail(Failure(.tooLarge(size), maxMessageBytes: limit))
-        } else {
+        } else if size <= held.body
+            || admitBody(max(size, contentLength ?? min(size + size / 4, limit)) - held.body)
+        {
             request.writeBytes(bytes)
-        }
-        if isClosed {
-            connection.discarded(bytes.count)
-        } else if isHandled {
-            // What may be there of the next message already is little, and its rest counts.
-            connection.discarded(bytes.count)
-            connection.release(self, wasComplete: false)
         } else {
-            connection.holds(bytes.count, for: self)
+            fail(.memoryExhausted)
+        }
+        if isReceiving, !hasMessage, held.body > 0 {
+            connection.memory.received(bytes.count, in: pool)
         }
     }
 
-    /// Hands out the messages of a dialogue; returns whether there was one.
+    /// Hands out the messages of a dialogue.
     private func receiveMessages(
         _ bytes: UnsafeRawBufferPointer, limit: Int
-    ) throws(MessageFraming.Failure) -> Bool {
+    ) throws(MessageFraming.Failure) {
         var rest = bytes
-        var isHandled = false
-        while !isClosed, let message = try assembler.next(&rest, maxMessageBytes: limit) {
-            isHandled = true
+        while !isClosed,
+            let message = try assembler.next(&rest, maxMessageBytes: limit, admit: admitBody)
+        {
+            let decoded = held.decoded
             if phase == .receiving {
                 phase = .open
                 request = message
                 route?.handler(self)
-                request = ByteBuffer()
+                releaseBody()
             } else {
                 onMessage?(message)
+                releaseBody(keepingDecoded: decoded)
             }
         }
-        return isHandled
     }
 
     private func receiveFramed(
@@ -169,7 +167,8 @@ extension ServerCall {
             fail(Failure(.invalidRequest, "one request message was expected, not several"))
             return
         }
-        guard let message = try assembler.next(&rest, maxMessageBytes: limit) else { return }
+        guard let message = try assembler.next(&rest, maxMessageBytes: limit, admit: admitBody)
+        else { return }
         request = message
         hasMessage = true
         if !rest.isEmpty {
@@ -195,12 +194,11 @@ extension ServerCall {
             return
         }
         phase = .open
-        connection.completed(self)
+        completeBody()
         route?.handler(self)
         if let route, route.isStreaming, !isClosed {
             // A stream may last for days, and its handler has read the request.
-            request = ByteBuffer()
-            connection.release(self, wasComplete: true)
+            releaseBody()
         }
     }
 
@@ -215,5 +213,8 @@ extension ServerCall: HTTP2StreamDelegate {
     func stream(_ stream: HTTP2Stream, received bytes: UnsafeRawBufferPointer) { received(bytes) }
     func streamReceivedEnd(_ stream: HTTP2Stream) { receivedEnd() }
     func streamBecameWritable(_ stream: HTTP2Stream) { becameWritable() }
-    func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd) { cancel() }
+    func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd) {
+        cancel()
+        releaseHead()
+    }
 }

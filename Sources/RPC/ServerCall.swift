@@ -1,6 +1,7 @@
 package import Essentials
 internal import HTTP2
 package import NIOCore
+package import Port
 package import SwiftProtobuf
 internal import Telemetry
 
@@ -58,8 +59,12 @@ package final class ServerCall: @unchecked Sendable {
     var hasMessage = false
     /// Silence of the peer that ends the connection while this call is open.
     var silenceLimit: Duration?
-    /// Bytes of the request that count against the connection's budget.
-    var heldBytes = 0
+    /// The pool against which the request counts.
+    var pool = MemoryPool.requests
+    var held = HeldMemory()
+    var receivedBytes = 0
+    /// The length of the body, if the header fields announce it.
+    let contentLength: Int?
     /// What had arrived when the connection last looked whether the request still arrives.
     var bytesAtLastLook: Int?
     /// Ends a `pause`.
@@ -78,6 +83,7 @@ package final class ServerCall: @unchecked Sendable {
         isGRPC = head.isGRPC && stream.carriesGRPC
         encoding = head.contentType == .json ? .json : .protobuf
         trace = head.trace
+        contentLength = head.contentLength
         let now = connection.eventLoop.now
         beginning = now
         deadline = head.timeout.map { now + TimeAmount($0) }
@@ -108,7 +114,7 @@ package final class ServerCall: @unchecked Sendable {
     /// Ends the call with one message made of `pieces`, which are sent without being joined.
     ///
     /// - Parameter owner: kept until they are with the socket, or will never be.
-    package func respond(_ pieces: [ByteBuffer], holding owner: AnyObject? = nil) {
+    package func respond(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share? = nil) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed, !endIfRevoked(isResponding: true) else { return }
         if isGRPC {
@@ -116,7 +122,7 @@ package final class ServerCall: @unchecked Sendable {
             finishWell()
         } else {
             beginMessage(pieces, encoding == .json ? Answers.json : Answers.protobuf)
-            stream.send(pieces, holding: owner)
+            stream.send(pieces, holding: share(for: pieces, owner))
             stream.finish()
             close()
         }
@@ -133,7 +139,7 @@ package final class ServerCall: @unchecked Sendable {
     }
 
     /// Ends the call with a message that is written as the request was.
-    package func respond(encoded message: ByteBuffer, holding owner: AnyObject? = nil) {
+    package func respond(encoded message: ByteBuffer, holding owner: MemoryBudget.Share? = nil) {
         var body = message
         // A terminal shows its prompt on the next line.
         if encoding == .json { body.writeInteger(UInt8(ascii: "\n")) }
@@ -162,7 +168,7 @@ package final class ServerCall: @unchecked Sendable {
         for (name, value) in headers { fields.add(name, value) }
         stream.sendHeaders(fields, endStream: !hasBody)
         if hasBody {
-            stream.send([page])
+            stream.send([page], holding: share(for: [page]))
             stream.finish()
         }
         close()
@@ -191,7 +197,8 @@ package final class ServerCall: @unchecked Sendable {
                 stream.sendHeaders(headers, endStream: true)
             }
         } else if stream.hasSentHeaders {
-            stream.send([Answers.errorStart, error.json, Answers.errorEnd])
+            let pieces = [Answers.errorStart, error.json, Answers.errorEnd]
+            stream.send(pieces, holding: share(for: pieces))
             stream.finish()
         } else {
             var headers = HTTP2Headers()
@@ -208,7 +215,8 @@ package final class ServerCall: @unchecked Sendable {
                 headers.add("allow", route?.isPage == true ? "GET, HEAD" : "POST")
             }
             stream.sendHeaders(headers)
-            stream.send([error.json, Answers.lineEnd])
+            let pieces = [error.json, Answers.lineEnd]
+            stream.send(pieces, holding: share(for: pieces))
             stream.finish()
         }
         close()
@@ -219,7 +227,7 @@ package final class ServerCall: @unchecked Sendable {
     /// Queues one message made of `pieces`; in JSON it is a line, and has no line break of its own.
     ///
     /// - Parameter owner: kept until they are with the socket, or will never be.
-    package func send(_ pieces: [ByteBuffer], holding owner: AnyObject? = nil) {
+    package func send(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share? = nil) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed, !endIfRevoked() else { return }
         sendMessage(pieces, holding: owner)
@@ -244,7 +252,8 @@ package final class ServerCall: @unchecked Sendable {
         stream.sendHeaders(headers)
     }
 
-    private func sendMessage(_ pieces: [ByteBuffer], holding owner: AnyObject?) {
+    private func sendMessage(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share?) {
+        let owner = share(for: pieces, owner)
         guard isGRPC else {
             beginMessage(pieces, Answers.jsonLines)
             stream.send(pieces + [Answers.lineEnd], holding: owner)
@@ -281,7 +290,6 @@ package final class ServerCall: @unchecked Sendable {
     /// The call is over; its request no longer counts.
     func close() {
         guard !isClosed else { return }
-        let wasComplete = phase == .open && !isDialogue
         phase = .closed
         if let route, route.isStreaming {
             connection.meter.streamEnded(route.number)
@@ -299,7 +307,8 @@ package final class ServerCall: @unchecked Sendable {
         onSend = nil
         locateLeader = nil
         resumption?.cancel()
-        connection.closed(self, wasComplete: wasComplete)
+        connection.closed(self)
+        releaseRequest()
     }
 
     func cancel() {

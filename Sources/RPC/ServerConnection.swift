@@ -5,12 +5,11 @@ internal import NIOCore
 internal import Port
 internal import Telemetry
 
-/// The server's side of one connection: starts calls and bounds the request bytes they hold.
+/// The server's side of one connection: starts calls, and counts their memory in the connection's account.
 ///
-/// The bytes of a request count until its call ends, against a budget of this connection and one of all
-/// connections together. Above either, the client gets no new flow-control window and has to stop. If only
-/// requests that have not arrived completely use a budget up, no call will end and make room: then the newest
-/// of them is refused.
+/// A call is admitted by its header fields, and each message by its announced length, before the memory is taken. What
+/// is not admitted is refused unprocessed. The flow-control window is only withheld while complete requests of this
+/// connection wait for their responses, so requests that are still arriving never wait for each other.
 ///
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
 final class ServerConnection: @unchecked Sendable {
@@ -30,17 +29,20 @@ final class ServerConnection: @unchecked Sendable {
     var lastHeldStart: NIODeadline?
     var isRevocationCheckScheduled = false
     private let routes: RouteTable
-    private let memory: RequestMemory
-    /// `memory` will call when there may be room again.
-    private var isWaitingForMemory = false
+    private let nodeRoutes: Set<Int>
+    /// Released when the connection has ended.
+    private var port: PortConnection?
+    let memory: MemoryAccount
+    let unsent: UnsentBytesHandler
+    private var isAuthenticated = false
+    private var isProtected = false
     private var arrivalWatch: Scheduled<Void>?
     private let logger: Logger
     let meter: CallMeter
     let log: CallLog
     private let deadlines: DeadlineQueue
     private var life = Life.starting
-    private var heldBytes = 0
-    /// Of `heldBytes`, those of requests that are complete: their calls will end and free them.
+    /// The bytes of complete requests whose calls have not ended.
     private var completeBytes = 0
     /// Received bytes whose part of the window the peer has not got back.
     private var withheldBytes = 0
@@ -50,20 +52,23 @@ final class ServerConnection: @unchecked Sendable {
     var endHandlers: [@Sendable () -> Void] = []
 
     init(
-        routes: RouteTable, limits: RPCLimits, memory: RequestMemory, meter: CallMeter,
-        log: CallLog, callers: (any CallerCheck)?, caller: Caller, eventLoop: any EventLoop,
-        logger: Logger
+        routes: RouteTable, nodeRoutes: Set<Int>, limits: RPCLimits, meter: CallMeter,
+        log: CallLog, callers: (any CallerCheck)?, port: PortConnection, logger: Logger
     ) {
         self.log = log
         self.callers = callers
         self.meter = meter
-        self.memory = memory
+        self.nodeRoutes = nodeRoutes
         self.routes = routes
         self.limits = limits
         self.logger = logger
-        self.caller = caller
-        self.eventLoop = eventLoop
+        self.port = port
+        caller = port.caller
+        memory = port.memory
+        unsent = UnsentBytesHandler(port.memory)
+        eventLoop = port.channel.eventLoop
         deadlines = DeadlineQueue(eventLoop: eventLoop)
+        classify(caller)
     }
 
     var carrier: (any CallCarrier)? {
@@ -95,92 +100,49 @@ final class ServerConnection: @unchecked Sendable {
                 signedIn = (header, caller)
             }
         }
+        classify(caller)
         caller.clientID = head.clientID
         return caller
     }
 
     // MARK: The budget
 
-    /// `count` bytes of `call`'s request have arrived and are kept.
-    func holds(_ count: Int, for call: ServerCall) {
-        call.heldBytes += count
-        heldBytes += count
-        memory.take(count)
-        if hasRoom {
-            carrier?.consume(count)
-        } else {
-            withheldBytes += count
-            makeRoom()
+    /// Tells the account what is known of the client.
+    private func classify(_ caller: Caller) {
+        if caller.isNode, !isProtected {
+            (isProtected, isAuthenticated) = (true, true)
+            memory.protect()
+            port?.markAsNode()
+        } else if !isAuthenticated, callers?.isUnauthenticated(caller) != true {
+            isAuthenticated = true
+            memory.authenticate()
         }
     }
 
-    /// `count` bytes have arrived that belong to no call any more.
-    func discarded(_ count: Int) {
+    /// Gives the peer the window of `count` received bytes back, now or when calls have ended.
+    func received(_ count: Int) {
+        withheldBytes += count
+        returnWindow()
+    }
+
+    /// Counts `count` more bytes, or fewer, of complete requests.
+    func changeCompleteBytes(by count: Int) {
+        completeBytes += count
+        returnWindow()
+    }
+
+    private func returnWindow() {
+        guard withheldBytes > 0, completeBytes <= limits.maxBufferedRequestBytes,
+            completeBytes <= limits.streamWindow || !memory.isUnderPressure
+        else { return }
+        let count = withheldBytes
+        withheldBytes = 0
         carrier?.consume(count)
     }
 
-    func completed(_ call: ServerCall) {
-        completeBytes += call.heldBytes
-        memory.completed(call.heldBytes)
-    }
-
-    /// - Parameter wasComplete: whether `completed` was called for it.
-    func closed(_ call: ServerCall, wasComplete: Bool) {
+    func closed(_ call: ServerCall) {
         deadlines.remove(call)
         changeSilenceLimit(of: call, to: nil)
-        release(call, wasComplete: wasComplete)
-    }
-
-    /// The call's request is not kept any more.
-    func release(_ call: ServerCall, wasComplete: Bool) {
-        heldBytes -= call.heldBytes
-        if wasComplete { completeBytes -= call.heldBytes }
-        let count = call.heldBytes
-        call.heldBytes = 0
-        // Last, because this may at once call other connections, and this one, to look for room.
-        memory.release(count, wasComplete: wasComplete)
-        makeRoom()
-    }
-
-    private var hasRoom: Bool {
-        heldBytes <= limits.maxBufferedRequestBytes && !memory.isExhausted
-    }
-
-    /// Gives the peer its window back, if there is room, or refuses requests to make some.
-    private func makeRoom() {
-        refuseUnfinishedRequests()
-        guard withheldBytes > 0 else { return }
-        if hasRoom {
-            carrier?.consume(withheldBytes)
-            withheldBytes = 0
-        } else if memory.isExhausted, !isWaitingForMemory {
-            isWaitingForMemory = true
-            memory.whenChanged(for: ObjectIdentifier(self), canMakeRoom: heldBytes > completeBytes)
-            {
-                self.eventLoop.execute {
-                    self.isWaitingForMemory = false
-                    self.makeRoom()
-                }
-            }
-        }
-    }
-
-    /// No call will end and make room.
-    private var isStuck: Bool {
-        completeBytes == 0 && heldBytes > limits.maxBufferedRequestBytes
-            || heldBytes > 0 && memory.isStuck
-    }
-
-    private func refuseUnfinishedRequests() {
-        while withheldBytes > 0, let carrier, isStuck {
-            let unfinished = carrier.calls.filter { $0.isReceiving && $0.heldBytes > 0 }
-            guard let newest = unfinished.max(by: { $0.stream.id < $1.stream.id }) else { return }
-            logger.debug(
-                "refused a request: too many unfinished ones",
-                metadata: ["peer": "\(caller.address)"])
-            newest.stream.reset(.refusedStream)
-            newest.cancel()
-        }
     }
 
     // MARK: What carries the calls
@@ -193,6 +155,17 @@ final class ServerConnection: @unchecked Sendable {
         stream.attach(call)
         deadlines.add(call)
         call.begin(head)
+        if !call.isClosed, let route = head.route, nodeRoutes.contains(route.number) {
+            // X2: the caller was admitted to the method, so this is replication, the quorum or the like.
+            call.pool = .nodes
+            unsent.isCounting = false
+            port?.markAsNode()
+        }
+        if let port, port.isOnProbation {
+            stream.refuse(call)
+            return eventLoop.execute { port.channel.close(promise: nil) }
+        }
+        guard call.admitHead() else { return stream.refuse(call) }
         watchArrivals()
     }
 
@@ -203,7 +176,7 @@ final class ServerConnection: @unchecked Sendable {
             arrivalWatch = nil
             for call in carrier?.calls ?? [] where call.phase == .receiving {
                 // A client that gets no window is not to blame.
-                if let before = call.bytesAtLastLook, call.heldBytes < before + 1024,
+                if let before = call.bytesAtLastLook, call.receivedBytes < before + 1024,
                     withheldBytes == 0
                 {
                     call.fail(
@@ -211,7 +184,7 @@ final class ServerConnection: @unchecked Sendable {
                     )
                     call.stream.reset(.cancel)
                 } else {
-                    call.bytesAtLastLook = withheldBytes == 0 ? call.heldBytes : nil
+                    call.bytesAtLastLook = withheldBytes == 0 ? call.receivedBytes : nil
                     watchArrivals()
                 }
             }
@@ -223,7 +196,7 @@ final class ServerConnection: @unchecked Sendable {
         life = .ended
         deadlines.cancelAll()
         arrivalWatch?.cancel()
-        memory.forget(ObjectIdentifier(self))
+        port = nil
         let handlers = endHandlers
         endHandlers = []
         for handler in handlers { handler() }
@@ -247,13 +220,11 @@ extension ServerConnection: HTTP2ConnectionDelegate {
     func connectionStarted(_ connection: HTTP2Connection) { started(connection) }
 
     func connection(_ connection: HTTP2Connection, opened stream: HTTP2Stream) {
-        guard connection.queuedBytes <= limits.maxQueuedAnswerBytes else {
-            // The client asks for more than it reads. The call is refused before anything is done for it, so
-            // that it may be sent again.
-            stream.reset(.refusedStream)
-            return
-        }
         begin(on: stream)
+    }
+
+    func connection(_ connection: HTTP2Connection, overheadChangedBy bytes: Int) {
+        memory.take(bytes)
     }
 
     func connectionCapacityChanged(_ connection: HTTP2Connection) {}

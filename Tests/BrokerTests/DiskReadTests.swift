@@ -2,6 +2,7 @@ import Configuration
 import Essentials
 import NIOCore
 import NIOPosix
+import Port
 import Protocol
 import RPC
 import Records
@@ -88,16 +89,16 @@ import Testing
 
     @Test func aFetchThatIsGivenUpIsNotReadForAndHoldsNothing() async throws {
         try await withBroker { cluster, disk, replica in
-            let memory = replica.environment.fetchMemory
+            let memory = replica.environment.memory
             disk.holdReads()
             // As many as are read at a time, and one more.
             let fetches = (0..<5).map { _ in fetch(replica) }
             try await cluster.eventually("the disk is read") { disk.heldCount == 4 }
-            #expect(memory.usedBytes > 0)
+            #expect(memory.usage(of: .responses).bytes > 0)
             for (fetch, _) in fetches {
                 try await replica.eventLoop.submit { fetch.cancel() }.get()
             }
-            #expect(memory.usedBytes == 0)
+            #expect(memory.usage(of: .responses).bytes == 0)
             let reads = disk.diskReadCount
             disk.release()
             let (_, last) = fetch(replica)

@@ -248,7 +248,7 @@ import Testing
                 let replica = try #require(
                     try cluster.manager(1).replica(topic: "t", partition: 0))
                 try await cluster.eventually("the answers take up no memory") {
-                    replica.environment.fetchMemory.usedBytes == 0
+                    replica.environment.memory.usage(of: .responses).bytes == 0
                 }
                 stream.cancel()
             }

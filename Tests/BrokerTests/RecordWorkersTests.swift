@@ -1,6 +1,6 @@
 import NIOCore
 import NIOPosix
-import RPC
+import Port
 import Synchronization
 import Testing
 
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func oneConnectionsWorkKeepsItsOrderAndNobodyElseWaitsForIt() async throws {
-        let workers = RecordWorkers(memory: RequestMemory(limit: 1 << 20), threads: 2)
+        let workers = RecordWorkers(memory: MemoryBudget(), threads: 2)
         let gate = loop.makePromise(of: Void.self)
         let order = Mutex<[Int]>([])
         let slow = perform(workers, for: first) { try? gate.futureResult.wait() }
@@ -42,27 +42,29 @@ import Testing
     }
 
     @Test func workWaitsForMemoryUnlessNothingElseRuns() async throws {
-        let memory = RequestMemory(limit: 100)
+        var limits = MemoryLimits()
+        limits.requests = 200
+        let memory = MemoryBudget(limits)
         let workers = RecordWorkers(memory: memory, threads: 2)
         let gate = loop.makePromise(of: Void.self)
         let held = Mutex<[Int]>([])
         let large = perform(workers, for: first, maxBytes: 300) {
-            held.withLock { $0.append(memory.heldBytes) }
+            held.withLock { $0.append(memory.usage(of: .decompression).bytes) }
             try? gate.futureResult.wait()
         }
         let small = perform(workers, for: second, maxBytes: 50) {
-            held.withLock { $0.append(memory.heldBytes) }
+            held.withLock { $0.append(memory.usage(of: .decompression).bytes) }
         }
         gate.succeed()
         _ = try await large.get()
         _ = try await small.get()
         #expect(held.withLock { $0 } == [300, 50])
         await workers.stop()
-        #expect(memory.heldBytes == 0)
+        #expect(memory.usage(of: .decompression).bytes == 0)
     }
 
     @Test func whatIsCancelledBeforeItBeginsIsNotDone() async throws {
-        let workers = RecordWorkers(memory: RequestMemory(limit: 1 << 20), threads: 2)
+        let workers = RecordWorkers(memory: MemoryBudget(), threads: 2)
         let gate = loop.makePromise(of: Void.self)
         let slow = perform(workers, for: first) { try? gate.futureResult.wait() }
         let answer = loop.makePromise(of: Int?.self)

@@ -160,9 +160,8 @@ final class ReplicaCluster: Sendable {
                 RPCDoor(router, logger: logger),
                 KafkaDoor(
                     routes: groups.kafkaRoutes, maxRequestBytes: 1 << 24,
-                    memory: RequestMemory(limit: 1 << 28),
                     security: groups.security, logger: logger),
-            ], group: group, logger: logger)
+            ], memory: manager.environment.memory, group: group, logger: logger)
         let node = Node(manager: manager, server: server, control: control, groups: groups)
         let epoch = state.withLock { state in
             state.registrations += 1

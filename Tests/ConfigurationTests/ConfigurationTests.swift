@@ -134,6 +134,13 @@ private func complaint(
         #expect(again.settings.map(\.value) == configuration.settings.map(\.value))
     }
 
+    @Test func connectionLimitsOfSingleHostsAreWrittenAsInKafka() throws {
+        let key = "max.connections.per.ip.overrides="
+        let limits = try load(broker, set: [key + "proxy:200, 10.0.0.7:0,[::1]:5"])
+        #expect(limits.maxConnectionsByHost == ["proxy": 200, "10.0.0.7": 0, "::1": 5])
+        #expect(complaint(broker, set: [key + "proxy"]).contains("host:count"))
+    }
+
     @Test func everyKeyIsDeclaredOnceAndExplained() {
         let names = NodeConfiguration.keys.map(\.name)
         #expect(Set(names).count == names.count)

@@ -57,6 +57,21 @@ import Testing
         }
     }
 
+    @Test(arguments: ["127.0.0.1", "127.1"])
+    func anOverrideGivesAHostAnotherLimit(host: String) async throws {
+        var limits = PortLimits()
+        limits.maxConnectionsPerHost = 1
+        limits.maxConnectionsByHost = [host: 2]
+        try await run(limits) { listener, group in
+            for _ in 0..<2 {
+                let client = try await connect(listener, group)
+                try await client.send("TOY!")
+                #expect(await client.receives("TOY!"))
+            }
+            await (try await connect(listener, group)).ended()
+        }
+    }
+
     @Test func whenThereAreTooManyConnectionsIdleOnesMakeRoom() async throws {
         var limits = PortLimits()
         limits.maxConnections = 3

@@ -19,14 +19,15 @@ struct Fixture: Sendable {
 
     static func run<Result>(
         _ router: Router, limits: RPCLimits = RPCLimits(), clientLimits: RPCLimits = RPCLimits(),
-        port: PortLimits = PortLimits(),
+        port: PortLimits = PortLimits(), memory: MemoryBudget = MemoryBudget(),
+        callers: (any CallerCheck)? = nil,
         _ body: (Fixture) async throws -> Result
     ) async throws -> Result {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
-        let door = RPCDoor(router, limits: limits, logger: logger)
+        let door = RPCDoor(router, limits: limits, callers: callers, logger: logger)
         let server = try await Listener.start(
             host: "127.0.0.1", port: 0, doors: [door, door.http1],
-            limits: port, group: group, logger: logger)
+            limits: port, memory: memory, group: group, logger: logger)
         let client = RPCClient(
             host: "127.0.0.1", port: server.port, eventLoop: group.next(), limits: clientLimits,
             logger: logger)

@@ -227,7 +227,7 @@ import Testing
         }
     }
 
-    @Test func unfinishedRequestsBeyondTheBudgetAreRefusedUnprocessed() async throws {
+    @Test func requestsThatArriveTogetherDoNotWaitForEachOther() async throws {
         var limits = RPCLimits()
         limits.maxBufferedRequestBytes = 300_000
         limits.connectionWindow = 200_000
@@ -240,13 +240,7 @@ import Testing
                 }
                 return await group.reduce(into: []) { $0.append($1) }
             }
-            for result in results {
-                switch result {
-                case .success(let answer): #expect(answer == piece)
-                case .failure(let error): #expect(error.isUnprocessed, "\(error)")
-                }
-            }
-            #expect(results.contains { $0 == .success(piece) })
+            #expect(results.allSatisfy { $0 == .success(piece) })
             // Nothing is stuck, and the window is whole again.
             #expect(await fixture.unary("/test/Echo", [piece]) == .success(piece))
         }
@@ -254,7 +248,8 @@ import Testing
 
     @Test func allConnectionsTogetherHoldNoMoreThanTheServersBudget() async throws {
         var limits = RPCLimits()
-        limits.maxBufferedRequestBytesInAll = 300_000
+        var memory = MemoryLimits()
+        memory.requests = 1 << 20
         limits.connectionWindow = 200_000
         limits.streamWindow = 100_000
         // Answers late, so that complete requests are held too.
@@ -265,7 +260,7 @@ import Testing
                 bound.value.respond([bound.value.request])
             }
         }
-        try await Fixture.run(router, limits: limits) { fixture in
+        try await Fixture.run(router, limits: limits, memory: MemoryBudget(memory)) { fixture in
             let clients = (0..<4).map { _ in
                 RPCClient(
                     host: "127.0.0.1", port: fixture.server.port, eventLoop: fixture.group.next(),
@@ -288,7 +283,7 @@ import Testing
             for result in results {
                 switch result {
                 case .success(let answer): #expect(answer == piece)
-                case .failure(let error): #expect(error.isUnprocessed, "\(error)")
+                case .failure(let error): #expect(error.isUnprocessed || error == .memoryExhausted)
                 }
             }
             #expect(results.contains { $0 == .success(piece) })

@@ -1,3 +1,4 @@
+import Configuration
 internal import Controller
 import Essentials
 import Glibc
@@ -255,15 +256,9 @@ struct MetadataBench {
 
     // MARK: Measuring
 
-    /// glibc's `malloc_trim`, which its Swift module leaves out; other libraries have none.
-    private static let trimHeap: (@convention(c) (Int) -> Int32)? = {
-        guard let symbol = dlsym(nil, "malloc_trim") else { return nil }
-        return unsafeBitCast(symbol, to: (@convention(c) (Int) -> Int32).self)
-    }()
-
     /// Memory of this process that is in use, without what was freed.
     private static func residentBytes() -> Int {
-        _ = trimHeap?(0)
+        trimHeap()
         return Int(residentMegabytes(of: getpid()) * 1e6)
     }
 

@@ -5,7 +5,6 @@ internal import NIOCore
 internal import NIOPosix
 internal import Port
 internal import Quorum
-internal import RPC
 internal import Storage
 internal import Synchronization
 package import Telemetry
@@ -69,19 +68,18 @@ package final class BrokerNode: Sendable {
         let security = try NodeSecurity(configuration, logger: logger)
         let control = controlLoops.next()
         let data = Array(dataLoops.makeIterator())
-        let memory = RequestMemory(limit: configuration.queuedMaxRequestBytes)
         let parts = try await control.submit { [configuration, watchdog, measures, logger] in
             try BrokerParts(
                 configuration: configuration, properties: properties,
                 directories: directories, control: control, data: data, watchdog: watchdog,
-                memory: memory,
                 security: security, measures: measures, logger: logger,
                 onFailure: { [weak self] in self?.onFailure?($0) })
         }.get()
         running.withLock { $0 = Running(parts: parts) }
         let doors = try await control.submit { parts.makeDoors() }.get()
         let listeners = try await NodeListeners(
-            configuration, doors: doors, security: security, group: dataLoops,
+            configuration, doors: doors, security: security, memory: measures.memory,
+            group: dataLoops,
             logger: logger.of(.connections))
         running.withLock { $0?.listeners = listeners }
         measures.add(listeners)

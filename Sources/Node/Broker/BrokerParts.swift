@@ -18,7 +18,6 @@ final class BrokerParts: @unchecked Sendable {
     private let properties: MetaProperties
     private let directories: LogDirectorySurvey
     private let control: any EventLoop
-    private let memory: RequestMemory
     private let security: NodeSecurity
     private let measures: NodeMeasures
     private let logger: Logger
@@ -40,7 +39,7 @@ final class BrokerParts: @unchecked Sendable {
         configuration: NodeConfiguration, properties: MetaProperties,
         directories: LogDirectorySurvey, control: any EventLoop, data: [any EventLoop],
         watchdog: DataLoopWatchdog,
-        memory: RequestMemory, security: NodeSecurity, measures: NodeMeasures, logger: Logger,
+        security: NodeSecurity, measures: NodeMeasures, logger: Logger,
         onFailure: @escaping @Sendable (any Error) -> Void
     ) throws {
         self.measures = measures
@@ -49,7 +48,6 @@ final class BrokerParts: @unchecked Sendable {
         self.properties = properties
         self.directories = directories
         self.control = control
-        self.memory = memory
         self.logger = logger
         let metadata = BrokerMetadata(logger: logger)
         var options = QuorumNode.Options(configuration, properties: properties)
@@ -78,7 +76,7 @@ final class BrokerParts: @unchecked Sendable {
             logDirectories: directories.usable.map(\.path))
         replicaOptions.unusableDirectories = directories.unusable
         replicaOptions.requiredDirectory = configuration.metadataLogDirectory
-        replicaOptions.requestMemory = memory
+        replicaOptions.memory = measures.memory
         replicas = try ReplicaManager(
             options: replicaOptions,
             eventLoops: data, controlLoop: control,
@@ -213,11 +211,11 @@ final class BrokerParts: @unchecked Sendable {
                 spread: spread, configuration: configuration,
                 queues: QueuesDoor(services, peers: peers)))
         let http = RPCDoor(
-            router, limits: RPCLimits(configuration), memory: memory, log: measures.callLog,
+            router, limits: RPCLimits(configuration), log: measures.callLog,
             callers: security.authenticator,
             logger: logger.of(.connections))
         let kafka = KafkaDoor(
-            routes: routes, maxRequestBytes: configuration.requestMaxBytes, memory: memory,
+            routes: routes, maxRequestBytes: configuration.requestMaxBytes,
             security: security,
             log: measures.callLog, logger: logger.of(.connections))
         measures.add(http.meters)
@@ -228,7 +226,7 @@ final class BrokerParts: @unchecked Sendable {
     private func makeMonitor(_ services: Services) -> BrokerMonitor {
         BrokerMonitor(
             configuration, node: measures, lifecycle: lifecycle, metadata: metadata,
-            replicas: replicas, load: load, requests: memory,
+            replicas: replicas, load: load,
             groups: GroupLags(
                 groups, partitions: services.partitions, on: replicas.shards[0].eventLoop,
                 maxGroups: configuration.maxMeasuredTopics),

@@ -2,7 +2,7 @@ import DequeModule
 import Essentials
 import NIOCore
 import NIOPosix
-import RPC
+import Port
 import Synchronization
 
 /// Threads for work on records whose cost the size of a request does not tell: unpacking, compressing, and
@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// What one connection asks for is done one after the other, in its order, and connections take turns: so
 /// nobody waits for long behind the work that somebody else has caused. The memory that a piece of work may
-/// take counts as that of requests; without room for it the work waits, unless nothing else runs.
+/// take counts against the pool `decompression`; without room for it the work waits, unless nothing else runs.
 final class RecordWorkers: Sendable {
     /// One piece of work, for whoever may want it no longer.
     final class Ticket: Sendable {
@@ -50,20 +50,20 @@ final class RecordWorkers: Sendable {
         var isStopped = false
     }
 
-    private let memory: RequestMemory
+    private let memory: MemoryAccount
     private let threads: Int
     private let pool: NIOThreadPool
     // A lock, because event loops hand in what threads take out; held for that only.
     private let state = Mutex(State())
 
-    init(memory: RequestMemory, threads: Int = max(2, System.coreCount / 2)) {
-        self.memory = memory
+    init(memory: MemoryBudget, threads: Int = max(2, System.coreCount / 2)) {
+        self.memory = memory.makeInternalAccount()
         self.threads = threads
         pool = NIOThreadPool(numberOfThreads: threads)
     }
 
     /// The most memory that a piece of work may take.
-    var maxBytes: Int { memory.limit }
+    var maxBytes: Int { memory.budget.limits.requests }
 
     /// Performs `work` on a thread of its own and calls `completion` with the answer on `eventLoop`; with
     /// `nil` if it was cancelled, or the broker stops, before it began.
@@ -136,19 +136,20 @@ final class RecordWorkers: Sendable {
                 let job = state.waiting[connection]?.first
             else { return nil }
             // Alone it may go above the limit: nothing else could make room for it.
-            guard state.running == 0 || memory.heldBytes + job.maxBytes <= memory.limit else {
+            if state.running == 0 {
+                memory.take(job.maxBytes, from: .decompression)
+            } else if !memory.reserve(job.maxBytes, in: .decompression) {
                 return nil
             }
             state.turns.removeFirst()
             state.waiting[connection]?.removeFirst()
             state.running += 1
-            memory.lend(job.maxBytes)
             return job
         }
     }
 
     private func ended(_ job: Job) {
-        memory.giveBack(job.maxBytes)
+        memory.release(job.maxBytes, to: .decompression)
         state.withLock { state in
             state.running -= 1
             if state.waiting[job.connection]?.isEmpty == false {

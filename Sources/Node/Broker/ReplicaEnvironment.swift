@@ -1,6 +1,7 @@
 import Essentials
 import Logging
 import NIOPosix
+import Port
 
 /// What every replica of a broker shares; immutable.
 final class ReplicaEnvironment: Sendable {
@@ -11,7 +12,7 @@ final class ReplicaEnvironment: Sendable {
     let reports: ReplicaReports
     let lostRecords = LostRecords()
     let unreadableLogs = UnreadableLogs()
-    let fetchMemory: FetchMemory
+    let memory: MemoryBudget
     /// What clients read from this broker.
     let servedBytes = ServedBytes()
     /// Unpack and convert records.
@@ -26,11 +27,11 @@ final class ReplicaEnvironment: Sendable {
     init(
         nodeID: NodeID, copySpeed: CopySpeed, fetchers: ReplicaFetchers,
         proposals: ReplicaProposals,
-        reports: ReplicaReports, fetchMemory: FetchMemory, workers: RecordWorkers,
+        reports: ReplicaReports, memory: MemoryBudget, workers: RecordWorkers,
         pool: NIOThreadPool, producerExpiration: Duration,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
-        self.fetchMemory = fetchMemory
+        self.memory = memory
         self.workers = workers
         self.pool = pool
         self.producerExpiration = producerExpiration

@@ -1,6 +1,6 @@
 import Configuration
 import Essentials
-import RPC
+import Port
 import Storage
 
 extension ReplicaManager {
@@ -16,8 +16,8 @@ extension ReplicaManager {
         var requiredDirectory: String?
         /// The broker's own configuration, which also holds for topics without configs of their own.
         var node: NodeConfiguration
-        /// The memory for requests and what is made of them.
-        var requestMemory: RequestMemory
+        /// The node's memory budget.
+        var memory: MemoryBudget
         var cleaner: LogCleaner.Options
         var scrubber: LogScrubber.Options
         /// How often high watermarks are noted.
@@ -30,7 +30,7 @@ extension ReplicaManager {
             self.node = node
             self.logDirectories = logDirectories
             nodeID = node.nodeID
-            requestMemory = RequestMemory(limit: node.queuedMaxRequestBytes)
+            memory = MemoryBudget(MemoryLimits(node))
             cleaner = LogCleaner.Options(node)
             scrubber = LogScrubber.Options(maxBytesPerSecond: node.scrubMaxBytesPerSecond)
         }

@@ -144,8 +144,8 @@ final class ReplicaManager: @unchecked Sendable {
                     let replica = index.value.withLock { $0.byID[id] }
                     replica?.eventLoop.execute { replica?.handle(.damageKnown) }
                 }, logger: logger),
-            fetchMemory: FetchMemory(limit: options.node.queuedMaxResponseBytes),
-            workers: RecordWorkers(memory: options.requestMemory), pool: pool,
+            memory: options.memory,
+            workers: RecordWorkers(memory: options.memory), pool: pool,
             producerExpiration: options.node.producerIDExpiration,
             wallClock: options.wallClock, logger: logger)
         pool.start()

@@ -1,5 +1,6 @@
 import Essentials
 import NIOCore
+import Port
 import Replication
 import Storage
 
@@ -18,8 +19,8 @@ final class ReplicaRead: @unchecked Sendable {
     private let waitsForMemory: Bool
     private let owner: ObjectIdentifier
     private var completion: ((Result<FetchOutcome, Failure>) -> Void)?
-    private var share: FetchMemory.Share?
-    private var waiter: FetchMemory.Waiter?
+    private var share: MemoryBudget.Share?
+    private var waiter: MemoryBudget.Waiter?
     private var ticket: DiskReads.Ticket?
 
     /// - Parameters:
@@ -71,13 +72,13 @@ final class ReplicaRead: @unchecked Sendable {
         share = nil
     }
 
-    private func takeMemory() -> FetchMemory.Share? {
+    private func takeMemory() -> MemoryBudget.Share? {
         if let share { return share }
         guard waitsForMemory else {
-            share = replica.environment.fetchMemory.takeNow(maxBytes, for: owner)
+            share = replica.environment.memory.takeNow(maxBytes, for: owner)
             return share
         }
-        let taken = replica.environment.fetchMemory.take(maxBytes, for: owner) { share in
+        let taken = replica.environment.memory.take(maxBytes, for: owner) { share in
             self.replica.eventLoop.execute {
                 guard self.completion != nil else { return }
                 self.share = share

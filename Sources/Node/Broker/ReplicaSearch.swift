@@ -1,5 +1,6 @@
 import Essentials
 import NIOCore
+import Port
 import Records
 import Replication
 import Storage
@@ -23,7 +24,7 @@ final class ReplicaSearch: @unchecked Sendable {
     private var deadline = NIODeadline.distantFuture
     private var readBytes = 0
     /// Stands for the batches that are kept from one thread to the next, and in the end for the hits.
-    private var share: FetchMemory.Share?
+    private var share: MemoryBudget.Share?
     /// Gives up what the search waits for.
     private var giveUp: (() -> Void)?
 
@@ -59,7 +60,7 @@ final class ReplicaSearch: @unchecked Sendable {
             position = min(max(request.fromOffset, log.logStartOffset), end)
             offsets = position..<end
             guard !offsets.isEmpty else { return finish(in: log) }
-            let taken = replica.environment.fetchMemory.take(Self.keptBytesOfStep, for: owner) {
+            let taken = replica.environment.memory.take(Self.keptBytesOfStep, for: owner) {
                 share in
                 self.replica.eventLoop.execute { self.begin(with: share) }
             }
@@ -77,7 +78,7 @@ final class ReplicaSearch: @unchecked Sendable {
         giveUp.take()?()
     }
 
-    private func begin(with share: FetchMemory.Share) {
+    private func begin(with share: MemoryBudget.Share) {
         attempt { log throws(Failure) in
             self.share = share
             deadline = replica.eventLoop.now + Self.maxTime

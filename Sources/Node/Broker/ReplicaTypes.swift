@@ -1,6 +1,7 @@
 import Essentials
 import Metadata
 import NIOCore
+import Port
 import Records
 import Storage
 
@@ -39,7 +40,7 @@ struct FetchOutcome: Sendable {
     /// The broker whose replica suits the reader better; nothing was read then.
     var preferredReplica: NodeID?
     /// The memory that the batches take up.
-    var share: FetchMemory.Share?
+    var share: MemoryBudget.Share?
     /// How long the fetch has only waited for something to read; `nil` if another broker has served it.
     var idleTime: Duration?
 }

@@ -82,7 +82,8 @@ package final class ControllerNode: Sendable {
         let listeners: NodeListeners
         do {
             listeners = try await NodeListeners(
-                configuration, doors: [door, door.http1], security: security, group: group,
+                configuration, doors: [door, door.http1], security: security,
+                memory: measures.memory, group: group,
                 logger: logger.of(.connections))
             measures.add(listeners)
         } catch {

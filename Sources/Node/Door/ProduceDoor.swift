@@ -18,6 +18,7 @@ struct ProduceDoor: Sendable {
 
     func register(in router: inout Router) {
         router.serve(Self.path, maxRequestBytes: .max) { call throws(Failure) in
+            call.markAsWrite()
             if call.encoding == .protobuf, let request = ProduceRequestView(compact: call.request) {
                 try append(request, for: call)
             } else {

@@ -1,6 +1,7 @@
 internal import Essentials
 internal import FoundationEssentials
 internal import NIOCore
+internal import Port
 internal import Protocol
 internal import RPC
 internal import Records

@@ -4,7 +4,6 @@ internal import Essentials
 internal import HashTreeCollections
 internal import Metadata
 internal import NIOCore
-internal import RPC
 internal import Storage
 internal import Telemetry
 
@@ -16,7 +15,6 @@ final class BrokerMonitor: Monitor {
     private let metadata: BrokerMetadata
     private let replicas: ReplicaManager
     private let load: LoadReporter
-    private let requests: RequestMemory
     private let groups: GroupLags
     private let queues: QueueRegistry
     /// The leader of the metadata quorum as last heard of.
@@ -25,7 +23,7 @@ final class BrokerMonitor: Monitor {
     init(
         _ configuration: NodeConfiguration, node: NodeMeasures, lifecycle: BrokerLifecycle,
         metadata: BrokerMetadata, replicas: ReplicaManager, load: LoadReporter,
-        requests: RequestMemory, groups: GroupLags, queues: QueueRegistry,
+        groups: GroupLags, queues: QueueRegistry,
         controller: @escaping @Sendable () async -> NodeID?
     ) {
         self.configuration = configuration
@@ -34,7 +32,6 @@ final class BrokerMonitor: Monitor {
         self.metadata = metadata
         self.replicas = replicas
         self.load = load
-        self.requests = requests
         self.groups = groups
         self.queues = queues
         self.controller = controller
@@ -82,8 +79,6 @@ final class BrokerMonitor: Monitor {
         samples.add(NodeMetrics.ready, readinessNow == .good ? 1 : 0)
         samples.add(NodeMetrics.metadataOffset, metadata.appliedOffset.rawValue)
         samples.add(NodeMetrics.knowsLeader, await controller() == nil ? 0 : 1)
-        samples.add(NodeMetrics.requestMemory, requests.heldBytes)
-        samples.add(NodeMetrics.answerMemory, replicas.environment.fetchMemory.usedBytes)
         add(await measureReplicas(), to: &samples)
         addTraffic(to: &samples)
         queues.measure(into: &samples)

@@ -19,6 +19,8 @@ final class NodeMeasures: Sendable {
     /// Is told of slow and failed calls.
     let callLog: CallLog
     let registry: MetricsRegistry
+    /// The node's one memory budget.
+    let memory: MemoryBudget
     private let configuration: NodeConfiguration
     private let thresholds: LogThresholds?
     private let start = SystemClock.unixMilliseconds
@@ -33,6 +35,7 @@ final class NodeMeasures: Sendable {
         self.configuration = configuration
         self.registry = registry
         self.thresholds = thresholds
+        memory = MemoryBudget(MemoryLimits(configuration), logger: logger.of(.connections))
         callLog = CallLog(slowTime: configuration.slowCallTime, logger: logger.of(.calls))
     }
 
@@ -54,8 +57,11 @@ final class NodeMeasures: Sendable {
 
     private var certificates: [TLSContext.Expiry] { sources.withLock { $0.tls }?.expiries ?? [] }
 
-    /// The certificates that have expired or soon will, each in a sentence with the next step.
-    var problems: [String] {
+    /// The health findings of the process, each in a sentence with the next step.
+    var problems: [String] { memory.problems + certificateProblems }
+
+    /// The certificates that have expired or soon will.
+    private var certificateProblems: [String] {
         certificates.compactMap { certificate in
             let left = Duration.seconds(certificate.time - SystemClock.unixMilliseconds / 1_000)
             guard left < configuration.certificateExpiryWarning else { return nil }
@@ -80,6 +86,7 @@ final class NodeMeasures: Sendable {
             ])
         ProcessMeasures.add(to: &samples, start: start)
         samples.add(NodeMetrics.connections, listeners.reduce(0) { $0 + $1.connectionCount })
+        memory.measure(into: &samples)
         // One file may hold both the chain and the CA.
         for (path, time) in Dictionary(
             certificates.map { ($0.path, $0.time) }, uniquingKeysWith: min

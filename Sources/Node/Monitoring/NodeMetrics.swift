@@ -118,7 +118,20 @@ enum NodeMetrics {
         "millrace_share_groups_blocked",
         "Share groups that are blocked in some partition, by reason.")
 
-    // MARK: What a broker has little of
+    // MARK: The memory budget
+
+    static let poolUsage = Metric.gauge(
+        "millrace_memory_pool_bytes", "Memory that a node holds for clients, by pool.")
+    static let poolLimit = Metric.gauge(
+        "millrace_memory_pool_limit_bytes", "The most that a memory pool holds.")
+    static let poolExhaustedTime = Metric.gauge(
+        "millrace_memory_pool_exhausted_seconds",
+        "For how long a memory pool has been so full that clients wait or are closed; 0 if it is not."
+    )
+    static let poolEvictions = Metric.counter(
+        "millrace_memory_pool_evictions_total", "Connections that were closed to free memory.")
+    static let poolRefusals = Metric.counter(
+        "millrace_memory_pool_refusals_total", "Requests that were refused for lack of memory.")
 
     static let requestMemory = Metric.gauge(
         "millrace_request_memory_bytes",
@@ -126,8 +139,11 @@ enum NodeMetrics {
     )
     static let answerMemory = Metric.gauge(
         "millrace_answer_memory_bytes",
-        "Memory that answers to consumers take up until they are sent; queued.max.response.bytes is its limit."
+        "Memory that responses take up until they are sent; queued.max.response.bytes is its limit."
     )
+
+    // MARK: What a broker has little of
+
     static let loopDelay = Metric.gauge(
         "millrace_event_loop_delay_seconds",
         "How long an event loop let new work wait when this was measured.")

@@ -7,7 +7,16 @@ extension RPCLimits {
     package init(_ configuration: NodeConfiguration) {
         self.init()
         maxMessageBytes = configuration.requestMaxBytes
-        maxBufferedRequestBytesInAll = configuration.queuedMaxRequestBytes
+    }
+}
+
+extension MemoryLimits {
+    /// The sizes of a node's memory pools.
+    package init(_ configuration: NodeConfiguration) {
+        self.init()
+        requests = configuration.queuedMaxRequestBytes
+        responses = configuration.queuedMaxResponseBytes
+        unauthenticated = configuration.queuedMaxUnauthenticatedBytes
     }
 }
 
@@ -17,6 +26,7 @@ extension PortLimits {
         self.init()
         maxConnections = configuration.maxConnections
         maxConnectionsPerHost = configuration.maxConnectionsPerHost
+        maxConnectionsByHost = configuration.maxConnectionsByHost
         maxIdleTime = configuration.connectionsMaxIdle
     }
 }

@@ -19,7 +19,7 @@ struct NodeListeners: Sendable {
     /// Opens all of `listeners`, each with the same doors.
     init(
         _ configuration: NodeConfiguration, doors: [any Door], security: NodeSecurity,
-        group: any EventLoopGroup, logger: Logger
+        memory: MemoryBudget, group: any EventLoopGroup, logger: Logger
     ) async throws {
         serverTLS = security.serverTLS
         let tls = security.serverTLS.map { context in
@@ -33,7 +33,7 @@ struct NodeListeners: Sendable {
                     host: address.endpoint.bindHost, port: address.endpoint.port,
                     name: address.name,
                     entrance: usesTLS ? tls : nil, doors: doors, limits: PortLimits(configuration),
-                    group: group, logger: logger)
+                    memory: memory, group: group, logger: logger)
                 all[address.name] = listener
                 if usesTLS { secured.append(listener) }
             } catch {
@@ -41,6 +41,7 @@ struct NodeListeners: Sendable {
                 throw error
             }
         }
+        upkeep.append(Task { await memory.trimHeapAfterOverloads() })
         if let context = security.serverTLS {
             keepUp("the certificates", logger) { [secured] in
                 try security.credentials.tls?().reload()

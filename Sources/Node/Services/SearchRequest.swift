@@ -2,6 +2,7 @@ internal import Access
 internal import Essentials
 internal import Metadata
 internal import NIOCore
+internal import Port
 internal import Records
 
 /// Looks through a part of a partition for records that match, and says where to go on.
@@ -47,5 +48,5 @@ struct SearchOutcome: Sendable {
     var scannedBytes: Int64 = 0
     var remainingBytes: Int64 = 0
     /// Counts the hits as memory for answers until they are sent; `nil` if another broker has found them.
-    var share: FetchMemory.Share?
+    var share: MemoryBudget.Share?
 }

@@ -3,6 +3,7 @@ internal import Glibc
 internal import HTTP2
 internal import NIOCore
 internal import NIOHTTP1
+internal import Port
 
 /// One connection of HTTP/1.1 (RFC 9112): its requests are served one after another.
 ///
@@ -24,7 +25,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         case ended
     }
 
-    private let server: ServerConnection
+    let server: ServerConnection
     private(set) var context: ChannelHandlerContext?
     private var life = Life.open
     /// What has been received and has yet to have its turn.
@@ -36,6 +37,13 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     private var isReadHeldBack = false
     /// Bytes of the present request that the server has not made room for.
     private var unconsumedBytes = 0
+    /// The current read has completed some part of a request.
+    private var hasReadPart = false
+    /// What the account counts for `parts` and for a head that is arriving.
+    private var waitingBytes = 0
+
+    /// The most that the decoder holds of a head that is not complete.
+    private static let partialHeadBytes = 128 << 10
 
     /// How long a client may take to read an answer before a connection is closed on which it still sends.
     private static let patience = TimeAmount.seconds(1)
@@ -69,8 +77,29 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard life != .closing, life != .ended else { return }
+        hasReadPart = true
         parts.append(unwrapInboundIn(data))
         advance()
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        countWaiting(isHeadPartial: !hasReadPart)
+        hasReadPart = false
+        context.fireChannelReadComplete()
+    }
+
+    /// Counts what was received and is not part of a call yet.
+    private func countWaiting(isHeadPartial: Bool) {
+        var bytes = isHeadPartial ? Self.partialHeadBytes : 0
+        for part in parts {
+            bytes += 128
+            guard case .head(let head) = part else { continue }
+            bytes += head.headers.reduce(head.uri.utf8.count) {
+                $0 + 64 + $1.name.utf8.count + $1.value.utf8.count
+            }
+        }
+        server.memory.take(bytes - waitingBytes)
+        waitingBytes = bytes
     }
 
     func read(context: ChannelHandlerContext) {
@@ -143,6 +172,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
             take(part)
         }
         isAdvancing = false
+        if parts.isEmpty, waitingBytes > 0 { countWaiting(isHeadPartial: false) }
         // All answers that were ready at once go out together.
         context?.flush()
         readAgain()

@@ -10,9 +10,6 @@ package import Port
 package struct HTTP1Door: Door {
     let calls: RPCDoor
 
-    /// What is read at once, and so the most that a client has served of requests that it sends ahead.
-    private static let maxReadBytes = 64 << 10
-
     package func recognizes(_ start: ByteBufferView) -> Recognition { .http1Request(start) }
 
     package func admit(_ connection: PortConnection) throws -> Admission {
@@ -23,12 +20,11 @@ package struct HTTP1Door: Door {
         limits.maxHeaderListSize = 2 * server.limits.maxHeaderListBytes
         limits.maxHeaderFieldSize = limits.maxHeaderListSize
         let decoder = HTTPRequestDecoder(limitConfiguration: limits)
-        try channel.syncOptions?.setOption(
-            .recvAllocator,
-            value: AdaptiveRecvByteBufferAllocator(
-                minimum: 1 << 10, initial: 4 << 10, maximum: Self.maxReadBytes))
+        // All that one read brings is parsed at once, which for small requests takes many times its size.
+        connection.readSize.maxBytes = ReadSize.small
         try channel.pipeline.syncOperations.addHandlers([
-            HTTPResponseEncoder(), ByteToMessageHandler(decoder), HTTP1Connection(server),
+            server.unsent, HTTPResponseEncoder(), ByteToMessageHandler(decoder),
+            HTTP1Connection(server),
         ])
         return .served(server)
     }

@@ -1,6 +1,7 @@
 internal import HTTP2
 internal import NIOCore
 internal import NIOHTTP1
+internal import Port
 
 /// One request of HTTP/1.1 and its answer.
 ///
@@ -28,7 +29,7 @@ final class HTTP1Exchange: CallStream {
     private var isHeadWritten = false
     /// What waits for the end of the turn, or of the answer.
     private var pieces: [ByteBuffer] = []
-    private var owners: [AnyObject] = []
+    private var owners: [MemoryBudget.Share] = []
     private var isFlushPlanned = false
 
     /// An answer that has grown to so many bytes is sent at once.
@@ -49,6 +50,7 @@ final class HTTP1Exchange: CallStream {
     }
 
     var carriesGRPC: Bool { false }
+    var isAttached: Bool { call != nil }
     var hasSentHeaders: Bool { head != nil }
     var isWritable: Bool { connection?.context?.channel.isWritable ?? false }
 
@@ -80,7 +82,7 @@ final class HTTP1Exchange: CallStream {
             add(ByteBuffer(bytes: prefix))
         }
         for buffer in buffers where buffer.readableBytes > 0 { add(buffer) }
-        if let owner { owners.append(owner) }
+        if let owner = owner as? MemoryBudget.Share { owners.append(owner) }
         if pieces.reduce(0, { $0 + $1.readableBytes }) >= Self.maxWaitingBytes {
             write()
             connection.context?.flush()
@@ -112,9 +114,15 @@ final class HTTP1Exchange: CallStream {
     /// Ends the connection: a single request can't be taken back.
     func reset(_ code: HTTP2ErrorCode) { connection?.context?.close(promise: nil) }
 
+    func refuse(_ call: ServerCall) {
+        keepsConnection = false
+        call.fail(.memoryExhausted)
+    }
+
     /// The connection is done with the exchange; returns its call.
     func release() -> ServerCall? {
         defer {
+            call?.releaseHead()
             call = nil
             connection = nil
         }
@@ -143,10 +151,11 @@ final class HTTP1Exchange: CallStream {
         let count = pieces.reduce(0) { $0 + $1.readableBytes }
         for piece in pieces.dropLast() { connection.write(.body(.byteBuffer(piece))) }
         let isSent = loop.makePromise(of: Void.self)
-        isSent.futureResult.assumeIsolated().whenComplete { [owners] _ in
-            self.queuedBytes -= count
-            withExtendedLifetime(owners) {}
+        // The reference is weak, because the request's header fields no longer count once it is answered.
+        isSent.futureResult.assumeIsolated().whenComplete { [weak self] _ in
+            self?.queuedBytes -= count
         }
+        for owner in owners { connection.server.unsent.hold(owner) }
         if let last = pieces.last { connection.write(.body(.byteBuffer(last)), promise: isSent) }
         pieces = []
         owners = []

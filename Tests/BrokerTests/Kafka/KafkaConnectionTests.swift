@@ -18,6 +18,7 @@ import Testing
         var produces: [KafkaCall<Kafka.Produce>] = []
         var heartbeats: [KafkaCall<Kafka.Heartbeat>] = []
         var cancelled = 0
+        var evicted = 0
     }
 
     /// Stands for the socket: how often the connection reads, and whether the client takes its answers.
@@ -42,8 +43,7 @@ import Testing
 
     private let begun = Begun()
     private let reads = Reads()
-    private let memory = RequestMemory(limit: 1 << 20)
-    private let unsent = KafkaUnsentAnswers(limit: 100_000)
+    private let memory: MemoryBudget
     private let channel = EmbeddedChannel()
     private let connection: KafkaConnection
 
@@ -58,14 +58,26 @@ import Testing
         }
         KafkaVersions.register(in: &routes)
         let door = KafkaDoor(
-            routes: routes, maxRequestBytes: 1 << 20, memory: memory,
+            routes: routes, maxRequestBytes: 1 << 20,
             security: try NodeSecurity(.defaults, logger: Logger(label: "test")),
-            logger: Logger(label: "test"),
-            unsentAnswers: unsent)
-        connection = KafkaConnection(door, caller: ServiceCallTests.caller, on: channel.eventLoop)
-        try channel.pipeline.syncOperations.addHandlers([reads, connection])
+            logger: Logger(label: "test"))
+        var limits = MemoryLimits()
+        limits.requests = 1 << 20
+        let loop = channel.eventLoop
+        memory = MemoryBudget(limits) {
+            MonotonicTime(nanoseconds: Int64(loop.now.uptimeNanoseconds))
+        }
+        let account = memory.openAccount(for: ServiceCallTests.caller) { [channel] in
+            channel.eventLoop.execute { channel.close(promise: nil) }
+        }
+        channel.closeFuture.whenComplete { _ in account.close() }
+        connection = KafkaConnection(
+            door, caller: ServiceCallTests.caller, memory: account, on: channel.eventLoop)
+        try channel.pipeline.syncOperations.addHandlers([reads, connection.unsent, connection])
         channel.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil)
     }
+
+    private var heldBytes: Int { memory.usage(of: .requests).bytes }
 
     private func send<API: KafkaAPI>(
         _ api: API.Type, _ request: API.Request, version: Int16, id: Int32
@@ -102,7 +114,7 @@ import Testing
         #expect(try answered() == [1, 2, 3])
         begun.produces[0].respond(.init())
         #expect(try answered() == [], "only the first answer counts")
-        #expect(memory.heldBytes == 0)
+        #expect(heldBytes == 0)
     }
 
     @Test func onlyProduceRequestsBeginBeforeEarlierOnesAreAnswered() throws {
@@ -172,7 +184,7 @@ import Testing
         #expect(channel.isActive)
         begun.produces[0].respond(.init())
         #expect(try answered() == [1])
-        #expect(!channel.isActive && begun.produces.count == 1 && memory.heldBytes == 0)
+        #expect(!channel.isActive && begun.produces.count == 1 && heldBytes == 0)
     }
 
     @Test func aRequestThatMakesNoSenseEndsTheConnection() throws {
@@ -189,10 +201,10 @@ import Testing
         try produce(1, 2)
         try beat(3)
         try channel.writeInbound(ByteBuffer(bytes: [0, 0, 0, 99, 0, 0, 1]))
-        #expect(memory.heldBytes > 0)
+        #expect(heldBytes > 0)
         channel.close(promise: nil)
         channel.embeddedEventLoop.run()
-        #expect(begun.cancelled == 2 && memory.heldBytes == 0)
+        #expect(begun.cancelled == 2 && heldBytes == 0)
         begun.produces[0].respond(.init())
     }
 
@@ -206,7 +218,7 @@ import Testing
         #expect(channel.isActive)
         begun.produces[1].respond(.init())
         #expect(try answered() == [1, 2])
-        #expect(!channel.isActive && begun.heartbeats.isEmpty && memory.heldBytes == 0)
+        #expect(!channel.isActive && begun.heartbeats.isEmpty && heldBytes == 0)
     }
 
     @Test func aClientThatDoesNotTakeTheLastAnswersIsNotKeptForEver() throws {
@@ -217,34 +229,6 @@ import Testing
         connection.shutDownGracefully()
         #expect(!channel.isActive)
         for promise in reads.stuck ?? [] { promise.fail(ChannelError.ioOnClosedChannel) }
-    }
-
-    @Test func largeAnswersCountUntilTheyAreSent() throws {
-        let large = Kafka.Produce.Response(
-            topics: [.init(name: String(repeating: "t", count: 120_000))])
-        try produce(1, 2, 3)
-        begun.produces[0].respond(large)
-        #expect(try answered() == [1])
-        #expect(unsent.usedBytes == 0)
-        reads.stuck = []
-        begun.produces[1].respond(large)
-        #expect(unsent.usedBytes > 120_000 && channel.isActive)
-        begun.produces[2].respond(large)
-        #expect(!connection.isBusy, "there is no room for another one")
-        for promise in reads.stuck ?? [] { promise.succeed() }
-        #expect(unsent.usedBytes == 0 && !channel.isActive)
-    }
-
-    @Test func whoTakesNothingIsCutOffWhenOthersNeedTheRoom() throws {
-        let slow = Begun()
-        let start = NIODeadline.uptimeNanoseconds(0)
-        let first = unsent.add(150_000, at: start) { slow.cancelled += 1 }
-        let early = unsent.add(70_000, at: start + .seconds(29)) {}
-        #expect(first != nil && early == nil && slow.cancelled == 0)
-        let second = unsent.add(70_000, at: start + .seconds(30)) {}
-        #expect(second != nil && slow.cancelled == 1 && unsent.usedBytes == 70_000)
-        if let first { unsent.remove(first) }
-        #expect(unsent.usedBytes == 70_000)
     }
 
     @Test func aClientThatSendsAheadIsNotReadFurther() throws {
@@ -259,36 +243,61 @@ import Testing
         #expect(reads.count == before + 2)
     }
 
-    @Test func aRequestThatStopsArrivingLeavesItsMemoryToOthers() throws {
-        try channel.writeInbound(ByteBuffer(bytes: [0, 0, 0, 99, 0, 0, 1]))
-        channel.embeddedEventLoop.advanceTime(by: .seconds(60))
-        #expect(channel.isActive)
-        memory.lend(1 << 20)
-        channel.embeddedEventLoop.advanceTime(by: .seconds(60))
-        #expect(!channel.isActive && memory.heldBytes == 1 << 20)
+    /// Another connection that holds `bytes`.
+    private func other(holding bytes: Int) -> MemoryAccount {
+        var caller = ServiceCallTests.caller
+        caller.connection = ObjectIdentifier(begun)
+        let account = memory.openAccount(for: caller) { [begun] in begun.evicted += 1 }
+        account.authenticate()
+        account.take(bytes)
+        return account
     }
 
-    @Test func whoWaitsForLongDoesNotKeepOthersFromMakingRoom() throws {
-        try beat(1, 2)
-        memory.take(1 << 20)
-        #expect(memory.isStuck)
-        begun.heartbeats[0].respond(.init())
-        try produce(3)
-        #expect(memory.isStuck)
-        begun.heartbeats[1].respond(.init())
-        #expect(!memory.isStuck)
-        begun.produces[0].respond(.init())
-        #expect(memory.heldBytes == 1 << 20)
-    }
-
-    @Test func whileTheMemoryForRequestsIsUsedUpNothingIsRead() throws {
+    @Test func aLargeRequestWaitsForMemoryWhileSmallOnesDoNot() throws {
+        let other = other(holding: 400_000)
+        other.beginWrite()
         try produce(1)
-        memory.lend(1 << 20)
+        let topics = (0..<1_500).map { _ in
+            Kafka.Produce.Request.Topic(name: String(repeating: "t", count: 200))
+        }
+        var large = ByteBuffer()
+        for piece in Kafka.Produce.frame(
+            .init(topics: topics), version: 9, correlationID: 2, clientID: "c")
+        {
+            large.writeImmutableBuffer(piece)
+        }
+        let start = large.readSlice(length: 1_000)
+        try channel.writeInbound(try #require(start))
         let before = reads.count
         channel.read()
-        #expect(reads.count == before)
-        memory.giveBack(1 << 20)
+        channel.embeddedEventLoop.advanceTime(by: .seconds(20))
+        #expect(begun.produces.count == 1 && reads.count == before && begun.evicted == 0)
+        other.close()
         channel.embeddedEventLoop.run()
         #expect(reads.count == before + 1)
+        try channel.writeInbound(large)
+        try #require(begun.produces.count == 2)
+        for produce in begun.produces { produce.respond(.init()) }
+        #expect(try answered() == [1, 2])
+        #expect(heldBytes == 0)
+    }
+
+    @Test func aStalledConnectionIsEvictedForARequestThatWaits() throws {
+        let other = other(holding: 400_000)
+        try channel.writeInbound(ByteBuffer(bytes: [0, 4, 0, 0, 0, 0]))
+        #expect(heldBytes == 400_000)
+        channel.embeddedEventLoop.advanceTime(by: .seconds(5))
+        #expect(begun.evicted == 1 && channel.isActive)
+        #expect(heldBytes == (4 << 16) + 1_024)
+        other.close()
+    }
+
+    @Test func whatIsChargedCountsUntilTheResponse() throws {
+        try produce(1)
+        let exchange = begun.produces[0].exchange
+        let (fits, isTooMuch) = (exchange.charge(500_000), !exchange.charge(1 << 20))
+        #expect(fits && isTooMuch && heldBytes > 500_000)
+        begun.produces[0].respond(.init())
+        #expect(heldBytes == 0)
     }
 }

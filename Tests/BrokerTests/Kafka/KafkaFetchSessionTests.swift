@@ -1,6 +1,8 @@
 import Essentials
 import KafkaWire
 import NIOCore
+import NIOEmbedded
+import Port
 import Records
 import Testing
 
@@ -160,12 +162,23 @@ import Testing
         }
     }
 
-    @Test func connectionsKeepNoMorePartitionsThanThereIsRoomFor() {
-        let room = KafkaFetchRoom(limit: 10)
-        let isFirst = room.change(from: 0, to: 8)
-        let isSecond = room.change(from: 0, to: 3)
-        let isGrown = room.change(from: 8, to: 11)
-        let isThird = room.change(from: 0, to: 10)
-        #expect(isFirst && !isSecond && !isGrown && isThird)
+    @Test func connectionsKeepNoMorePartitionsThanThereIsRoomFor() throws {
+        var limits = MemoryLimits()
+        limits.requests = 4 * 100_000
+        let memory = MemoryBudget(limits)
+        let sessions = (0..<2).map { _ in
+            KafkaFetchSession(on: EmbeddedEventLoop(), memory: memory.makeInternalAccount())
+        }
+        let offsets = Dictionary(uniqueKeysWithValues: (0..<Int32(120)).map { ($0, Int64(0)) })
+        let full = request(.random(), offsets, epoch: 0)
+        for session in sessions {
+            _ = try session.begin(full, version: 13)
+            session.endRequest()
+        }
+        #expect(sessions[0].id != 0 && sessions[1].id == 0 && sessions[1].isEmpty)
+        sessions[0].close()
+        #expect(memory.usage(of: .fetchSessions).bytes == 0)
+        _ = try sessions[1].begin(full, version: 13)
+        #expect(sessions[1].id != 0)
     }
 }

@@ -25,10 +25,12 @@ import Testing
             var found: [ByteBuffer] = []
             for range in [0..<split, split..<whole.readableBytes] {
                 var part = try #require(whole.getSlice(at: range.lowerBound, length: range.count))
-                while let frame = try frames.next(from: &part) { found.append(frame) }
+                while let frame = try frames.next(from: &part, admit: { _ in true }) {
+                    found.append(frame)
+                }
                 #expect(part.readableBytes == 0)
             }
-            #expect(found == expected && frames.heldBytes == 0)
+            #expect(found == expected && frames.missingBytes == 0)
         }
     }
 
@@ -38,6 +40,6 @@ import Testing
         var frames = frames
         var start = ByteBuffer(integer: size)
         start.writeInteger(key)
-        #expect(throws: Failure.self) { _ = try frames.next(from: &start) }
+        #expect(throws: Failure.self) { _ = try frames.next(from: &start, admit: { _ in true }) }
     }
 }

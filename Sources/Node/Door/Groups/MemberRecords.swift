@@ -1,6 +1,7 @@
 internal import DequeModule
 internal import Essentials
 internal import NIOCore
+internal import Port
 internal import Protocol
 internal import RPC
 internal import Records
@@ -22,7 +23,7 @@ final class MemberRecords: @unchecked Sendable {
         var lastEpoch: LeaderEpoch?
         /// The member's epoch, which is in the message.
         var epoch: Int32
-        var share: FetchMemory.Share?
+        var share: MemoryBudget.Share?
     }
 
     private final class Reading {

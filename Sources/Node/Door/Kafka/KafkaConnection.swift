@@ -12,8 +12,8 @@ internal import Telemetry
 ///
 /// Requests take effect in their order, and are answered in it. One begins when those before it are answered; only
 /// produce requests, of which clients send several without waiting, begin while earlier ones wait for replicas. A
-/// client may send ahead a bounded number of bytes and requests; beyond it, and while the memory for requests is used
-/// up, nothing is read.
+/// client may send ahead a bounded number of bytes and requests; beyond it, and while a request waits for
+/// memory, nothing is read.
 ///
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
 final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
@@ -32,8 +32,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private static let maxRequests = 100
     /// The bytes of complete requests above which nothing more is read.
     private static let maxBytesAhead = 16 << 20
-    /// How long a client may pause within a request while others need the memory.
-    private static let longestPause = TimeAmount.seconds(30)
+    /// What a request counts beside its bytes.
+    private static let overheadBytes = 1 << 10
 
     let signIn: KafkaSignIn
     var caller: Caller { signIn.caller }
@@ -41,6 +41,9 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     let eventLoop: any EventLoop
     let meter: CallMeter
     var log: CallLog { door.log }
+    let memory: MemoryAccount
+    let unsent: UnsentBytesHandler
+    private let readSize: ReadSize
     private let door: KafkaDoor
     private var context: ChannelHandlerContext?
     private var life = Life.open
@@ -51,28 +54,34 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private var begunCount = 0
     /// The bytes of `exchanges`.
     private var requestBytes = 0
-    /// The bytes of a request that is not complete, as `memory` knows them.
-    private var partialBytes = 0
+    /// What was received behind the length of a request that waits for memory.
+    private var unread = ByteBuffer()
+    private var isAuthenticated = false
     private(set) var requestMark = 0
     /// `advance` is on the stack: handlers may answer at once.
     private var isAdvancing = false
     /// The channel wanted to read, and may not yet.
     private var isReadHeldBack = false
-    private var isWaitingForMemory = false
-    private var isArrivalWatched = false
+    private var isRetryScheduled = false
     /// The next request waits for a quota, and nothing is read meanwhile (KIP-219).
     private var isThrottled = false
     private var openedFetchSession: KafkaFetchSession?
     private var isRevocationCheckScheduled = false
 
-    private var memory: RequestMemory { door.memory }
-
-    init(_ door: KafkaDoor, caller: Caller, on eventLoop: any EventLoop) {
+    init(
+        _ door: KafkaDoor, caller: Caller, memory: MemoryAccount, readSize: ReadSize = ReadSize(),
+        on eventLoop: any EventLoop
+    ) {
         self.door = door
+        self.memory = memory
+        self.readSize = readSize
+        unsent = UnsentBytesHandler(memory)
         signIn = KafkaSignIn(caller, security: door.security)
         self.eventLoop = eventLoop
         meter = door.meters.meter(of: eventLoop)
-        frames = KafkaFrames { [routes = door.routes, limit = door.maxRequestBytes, signIn] key in
+        let limit = min(
+            door.maxRequestBytes, memory.budget.limits.largestRequest - Self.overheadBytes)
+        frames = KafkaFrames { [routes = door.routes, signIn] key in
             if signIn.isOwed { return KafkaSignIn.maxRequestBytes }
             return min(limit, routes[key]?.maxRequestBytes ?? Router.smallRequest)
         }
@@ -80,6 +89,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
+        checkAuthentication()
         guard signIn.isOwed else { return }
         eventLoop.scheduleTask(in: KafkaSignIn.patience) { [weak self] in
             if let self, self.signIn.isOwed { self.context?.close(promise: nil) }
@@ -104,41 +114,70 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard life == .open else { return }
-        var received = unwrapInboundIn(data)
         requestMark += 1
+        let received = unwrapInboundIn(data)
+        if frames.missingBytes > received.readableBytes { memory.received(received.readableBytes) }
+        guard frames.isWaiting else {
+            receive(received)
+            return advance()
+        }
+        // The channel reads by itself when the client has closed its end.
+        keep(received)
+    }
+
+    /// Cuts `bytes` into requests, up to the first one that has to wait for memory.
+    private func receive(_ bytes: ByteBuffer) {
+        var rest = bytes
         do throws(Failure) {
-            while life == .open, let frame = try frames.next(from: &received) { take(frame) }
-            memory.take(frames.heldBytes - partialBytes)
-            partialBytes = frames.heldBytes
+            while life == .open, let frame = try frames.next(from: &rest, admit: admit) {
+                take(frame)
+            }
         } catch {
             return hangUp(because: error.message)
         }
-        watchArrival()
+        readSize.expectedBytes = frames.missingBytes
+        guard frames.isWaiting else { return }
+        keep(rest)
+        guard !isRetryScheduled else { return }
+        isRetryScheduled = true
+        // Each attempt evicts the stalled connections that keep this one waiting.
+        eventLoop.scheduleTask(in: .seconds(1)) { [weak self] in
+            self?.isRetryScheduled = false
+            self?.retryAdmission()
+        }
+    }
+
+    private func admit(_ length: Int) -> Bool {
+        memory.admit(length + Self.overheadBytes) {
+            self.eventLoop.execute { self.retryAdmission() }
+        }
+    }
+
+    /// Copies `bytes`, which would else keep a whole receive buffer.
+    private func keep(_ bytes: ByteBuffer) {
+        unread.writeImmutableBuffer(bytes)
+        memory.take(bytes.readableBytes)
+    }
+
+    private func retryAdmission() {
+        guard life == .open, frames.isWaiting else { return }
+        let bytes = unread
+        unread = ByteBuffer()
+        receive(bytes)
+        memory.release(bytes.readableBytes)
         advance()
     }
 
-    /// Looks after a while whether the request that is arriving still does.
-    private func watchArrival() {
-        guard partialBytes > 0, life == .open, !isArrivalWatched else { return }
-        isArrivalWatched = true
-        let mark = requestMark
-        eventLoop.scheduleTask(in: Self.longestPause) { [weak self] in
-            guard let self else { return }
-            self.isArrivalWatched = false
-            if self.partialBytes > 0, self.requestMark == mark, !self.isReadHeldBack,
-                self.memory.isExhausted
-            {
-                self.hangUp(because: "a request stopped arriving, and others need its memory")
-            } else {
-                self.watchArrival()
-            }
+    private func checkAuthentication() {
+        guard !isAuthenticated, !door.security.authenticator.isUnauthenticated(caller) else {
+            return
         }
+        isAuthenticated = true
+        memory.authenticate()
     }
 
     private func take(_ frame: ByteBuffer) {
         let count = frame.readableBytes
-        memory.take(count - partialBytes)
-        partialBytes = 0
         requestBytes += count
         var body = frame
         // A request whose header can't be read is served by nobody.
@@ -153,7 +192,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// The partitions that the client reads.
     var fetchSession: KafkaFetchSession {
         if let openedFetchSession { return openedFetchSession }
-        let session = KafkaFetchSession(on: eventLoop, room: door.fetchRoom)
+        let session = KafkaFetchSession(on: eventLoop, memory: memory)
         openedFetchSession = session
         return session
     }
@@ -175,15 +214,19 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             } else if mayBegin, !waitsForQuota(exchanges[begunCount]) {
                 begunCount += 1
                 let next = exchanges[begunCount - 1]
-                // Any other may wait for as long as its client likes: nobody can count on its memory.
-                if next.isPipelined { memory.completed(next.byteCount) }
+                // Any other may wait for as long as its client likes.
+                if next.isPipelined { memory.beginWrite() }
                 next.begin()
             } else {
                 break
             }
         }
         isAdvancing = false
-        if hasWritten { context?.flush() }
+        if hasWritten {
+            context?.flush()
+            // With less in its account, the connection may be within its fair share again.
+            if frames.isWaiting { eventLoop.execute { self.retryAdmission() } }
+        }
         if life == .ending, exchanges.isEmpty {
             closeWhenSent()
             end()
@@ -197,10 +240,6 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         // The quota may be raised meanwhile.
         eventLoop.scheduleTask(in: TimeAmount(min(wait, .seconds(1)))) {
             self.isThrottled = false
-            if self.memory.isExhausted {
-                return self.hangUp(
-                    because: "a request waits for a quota, and others need its memory")
-            }
             self.advance()
         }
         return true
@@ -219,6 +258,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     private func finish(_ exchange: KafkaExchange, _ ending: KafkaExchange.Ending) {
         release(exchange)
+        checkAuthentication()
         switch ending {
         case .answer(let pieces, let owners):
             write(pieces, holding: owners)
@@ -229,36 +269,15 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    private func write(_ pieces: [ByteBuffer], holding owners: [any Sendable]) {
-        guard let context, let last = pieces.last else { return }
-        let unsent = door.unsentAnswers
-        var place: Int?
-        // What has owners is counted by them.
-        let byteCount = owners.isEmpty ? pieces.reduce(0) { $0 + $1.readableBytes } : 0
-        if byteCount > KafkaUnsentAnswers.leastBytes {
-            place = unsent.add(byteCount, at: eventLoop.now) { [channel = context.channel] in
-                channel.close(promise: nil)
-            }
-            guard place != nil else {
-                return hangUp(because: "too many answers wait for clients that do not take them")
-            }
-        }
-        for piece in pieces.dropLast() { context.write(wrapOutboundOut(piece), promise: nil) }
-        guard place != nil || !owners.isEmpty else {
-            return context.write(wrapOutboundOut(last), promise: nil)
-        }
-        let isSent = context.eventLoop.makePromise(of: Void.self)
-        isSent.futureResult.whenComplete { [place] _ in
-            if let place { unsent.remove(place) }
-            withExtendedLifetime(owners) {}
-        }
-        context.write(wrapOutboundOut(last), promise: isSent)
+    private func write(_ pieces: [ByteBuffer], holding owners: [MemoryBudget.Share]) {
+        for owner in owners { unsent.hold(owner) }
+        for piece in pieces { context?.write(wrapOutboundOut(piece), promise: nil) }
     }
 
     private func release(_ exchange: KafkaExchange) {
         requestBytes -= exchange.byteCount
-        memory.release(
-            exchange.byteCount, wasComplete: exchange.isPipelined && exchange.hasBegun)
+        if exchange.isPipelined, exchange.hasBegun { memory.endWrite() }
+        memory.release(exchange.byteCount + Self.overheadBytes + exchange.chargedBytes)
     }
 
     // MARK: Revocation
@@ -297,27 +316,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Lets the channel read, if it wants to and there is room.
     private func readAgain() {
-        guard isReadHeldBack, !isThrottled, exchanges.count < Self.maxRequests,
+        guard isReadHeldBack, !isThrottled, !frames.isWaiting, exchanges.count < Self.maxRequests,
             requestBytes <= Self.maxBytesAhead
         else { return }
-        guard memory.isExhausted else {
-            isReadHeldBack = false
-            context?.read()
-            return
-        }
-        guard !isWaitingForMemory, life == .open else { return }
-        isWaitingForMemory = true
-        memory.whenChanged(for: ObjectIdentifier(self), canMakeRoom: partialBytes > 0) {
-            self.eventLoop.execute {
-                self.isWaitingForMemory = false
-                // If only requests that are not complete use the memory up, none will end and make room.
-                if self.partialBytes > 0, self.memory.isStuck {
-                    self.hangUp(because: "the memory for requests is used up")
-                } else {
-                    self.readAgain()
-                }
-            }
-        }
+        isReadHeldBack = false
+        context?.read()
     }
 
     // MARK: The end
@@ -345,9 +348,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private func end() {
         guard life != .ended else { return }
         life = .ended
-        memory.forget(ObjectIdentifier(self))
-        memory.release(partialBytes, wasComplete: false)
-        partialBytes = 0
+        // What the account counts for a request that is not complete is released when the channel closes.
         let exchanges = exchanges
         self.exchanges = []
         begunCount = 0
@@ -361,8 +362,8 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 }
 
 extension KafkaConnection: ServedConnection {
-    /// Requests that have not begun wait for a quota, or only for a client that does not take its answers.
-    var isBusy: Bool { begunCount > 0 || isThrottled }
+    /// Requests that have not begun wait for a quota or for memory, or only for a client that does not take its answers.
+    var isBusy: Bool { begunCount > 0 || isThrottled || life == .open && frames.isWaiting }
 
     func shutDownGracefully() {
         // Its client does not take the last answers, for which the connection would else be kept for ever.

@@ -12,26 +12,19 @@ struct KafkaDoor: Door {
     let routes: KafkaRoutes
     /// `socket.request.max.bytes`.
     let maxRequestBytes: Int
-    let memory: RequestMemory
     let security: NodeSecurity
     let logger: Logger
-    /// Those without records, which `FetchMemory` counts.
-    let unsentAnswers: KafkaUnsentAnswers
-    /// Each partition takes some hundred bytes.
-    let fetchRoom = KafkaFetchRoom(limit: 1 << 18)
     let meters: CallMeters
     let log: CallLog
 
     init(
-        routes: KafkaRoutes, maxRequestBytes: Int, memory: RequestMemory, security: NodeSecurity,
+        routes: KafkaRoutes, maxRequestBytes: Int, security: NodeSecurity,
         log: CallLog? = nil,
-        logger: Logger, unsentAnswers: KafkaUnsentAnswers = KafkaUnsentAnswers(limit: 256 << 20)
+        logger: Logger
     ) {
         self.log = log ?? CallLog(slowTime: .seconds(1), logger: logger)
-        self.unsentAnswers = unsentAnswers
         self.routes = routes
         self.maxRequestBytes = maxRequestBytes
-        self.memory = memory
         self.security = security
         self.logger = logger
         meters = CallMeters(protocol: "kafka", methods: routes.methodNames)
@@ -45,8 +38,11 @@ struct KafkaDoor: Door {
 
     func admit(_ connection: PortConnection) throws -> Admission {
         let served = KafkaConnection(
-            self, caller: connection.caller, on: connection.channel.eventLoop)
-        try connection.channel.pipeline.syncOperations.addHandler(served)
+            self, caller: connection.caller, memory: connection.memory,
+            readSize: connection.readSize, on: connection.channel.eventLoop)
+        try connection.channel.pipeline.syncOperations.addHandlers(served.unsent, served)
+        // Nodes do not speak this protocol.
+        if connection.isOnProbation { served.shutDownGracefully() }
         return .served(served)
     }
 }

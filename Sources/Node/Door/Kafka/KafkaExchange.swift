@@ -2,6 +2,7 @@ internal import Access
 internal import Essentials
 internal import KafkaWire
 internal import NIOCore
+internal import Port
 internal import RPC
 internal import Telemetry
 
@@ -15,7 +16,7 @@ internal import Telemetry
 final class KafkaExchange: @unchecked Sendable {
     enum Ending {
         /// - Parameter owners: are kept until the bytes are with the socket.
-        case answer([ByteBuffer], owners: [any Sendable])
+        case answer([ByteBuffer], owners: [MemoryBudget.Share])
         /// The client waits for no answer.
         case silence
         /// The connection is closed after the answers before this one.
@@ -33,6 +34,8 @@ final class KafkaExchange: @unchecked Sendable {
     let route: KafkaRoute?
     /// The size of the request.
     let byteCount: Int
+    /// What `charge` has taken, which the connection releases with the request.
+    private(set) var chargedBytes = 0
     /// What follows the header; empty once the request is served.
     private(set) var body: ByteBuffer
     /// Called once, if the client is gone before there is an answer.
@@ -104,6 +107,15 @@ final class KafkaExchange: @unchecked Sendable {
     }
 
     var eventLoop: any EventLoop { connection.eventLoop }
+
+    /// Counts `bytes` more against the memory budget until the exchange ends.
+    ///
+    /// - Returns: `false` if there is no memory, and the connection has to be closed.
+    func charge(_ bytes: Int) -> Bool {
+        guard ending == nil, connection.memory.charge(bytes) else { return false }
+        chargedBytes += bytes
+        return true
+    }
 
     /// The partitions that its connection reads.
     var fetchSession: KafkaFetchSession { connection.fetchSession }
@@ -188,7 +200,7 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
     /// Answers, on the call's event loop.
     ///
     /// - Parameter owners: are kept until the bytes are with the socket, or will never be.
-    func respond(_ response: API.Response, holding owners: [any Sendable] = []) {
+    func respond(_ response: API.Response, holding owners: [MemoryBudget.Share] = []) {
         let frame = API.frame(
             response, version: version, correlationID: exchange.header.correlationID)
         let size = frame.reduce(0) { $0 + $1.readableBytes }

@@ -3,6 +3,7 @@ internal import HashTreeCollections
 internal import KafkaWire
 internal import Metadata
 internal import NIOCore
+internal import Port
 internal import RPC
 
 /// One `Fetch`: reads from the partitions that this broker leads, or follows, and waits until there is enough in them.
@@ -398,7 +399,7 @@ final class KafkaFetch: @unchecked Sendable {
         failRevokedParts()
         typealias Response = Kafka.Fetch.Response
         var hints = KafkaLeaderHints(partitions.metadata.current, for: caller)
-        var owners: [any Sendable] = []
+        var owners: [MemoryBudget.Share] = []
         var sentBytes = 0
         var topics: [Response.Topic] = []
         let isComplete: Bool

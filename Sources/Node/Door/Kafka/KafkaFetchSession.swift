@@ -1,7 +1,7 @@
 internal import Essentials
 internal import KafkaWire
 internal import NIOCore
-internal import Synchronization
+internal import Port
 
 /// The partitions that one connection reads.
 ///
@@ -22,8 +22,12 @@ final class KafkaFetchSession: @unchecked Sendable {
         case changes
     }
 
+    /// What a partition and its watch take, and a slot of `parts`.
+    private static let partBytes = 400
+    private static let slotBytes = 64
+
     private let eventLoop: any EventLoop
-    private let room: KafkaFetchRoom
+    private let memory: MemoryAccount
     /// 0 if the client has none, or is to have none.
     private(set) var id: Int32 = 0
     /// What the next request of the session has to say.
@@ -36,8 +40,8 @@ final class KafkaFetchSession: @unchecked Sendable {
     /// Those whose replica here follows: it may lose touch with its leader, and not hear of what comes.
     private var watchedAtFollowers: [KafkaFetchPart] = []
     private var lastTurn = 0
-    /// The part of `room` that is taken; `nil` if there was none, and nothing is kept from one request to the next.
-    private var heldCount: Int? = 0
+    /// The bytes that are taken of the pool `fetchSessions`; `nil` if it is full, and nothing is kept from one request to the next.
+    private var heldBytes: Int? = 0
     private var alarm: NIODeadline?
 
     /// Called when a partition has news, or the time has come that was asked for.
@@ -45,9 +49,9 @@ final class KafkaFetchSession: @unchecked Sendable {
     /// The `PartitionService.accessVersion` by which all partitions were last authorized.
     var accessVersion = 0
 
-    init(on eventLoop: any EventLoop, room: KafkaFetchRoom) {
+    init(on eventLoop: any EventLoop, memory: MemoryAccount) {
         self.eventLoop = eventLoop
-        self.room = room
+        self.memory = memory
     }
 
     /// Takes in what a request says of the partitions.
@@ -63,7 +67,7 @@ final class KafkaFetchSession: @unchecked Sendable {
             nextEpoch = 1
             makeRoom()
             let isWanted = request.sessionEpoch == 0 && version >= 7
-            id = isWanted && heldCount != nil && !all.isEmpty ? .random(in: 1 ... .max) : 0
+            id = isWanted && heldBytes != nil && !all.isEmpty ? .random(in: 1 ... .max) : 0
             return .all(all)
         }
         guard id != 0, request.sessionID == id else {
@@ -97,7 +101,7 @@ final class KafkaFetchSession: @unchecked Sendable {
             }
         }
         makeRoom()
-        if parts.isEmpty || heldCount == nil {
+        if parts.isEmpty || heldBytes == nil {
             // The client begins anew, with all partitions.
             id = 0
         }
@@ -234,13 +238,18 @@ final class KafkaFetchSession: @unchecked Sendable {
 
     // MARK: Room
 
+    /// A client for which there is no memory is served all the same, and has to name all its partitions each time.
     private func makeRoom() {
-        heldCount = room.change(from: heldCount ?? 0, to: parts.count) ? parts.count : nil
+        let held = heldBytes ?? 0
+        let bytes = parts.count * Self.partBytes + parts.capacity * Self.slotBytes
+        let fits = bytes <= held || memory.reserve(bytes - held, in: .fetchSessions)
+        memory.release(fits ? max(0, held - bytes) : held, to: .fetchSessions)
+        heldBytes = fits ? bytes : nil
     }
 
     /// A request has its answer.
     func endRequest() {
-        if heldCount == nil { clear() }
+        if heldBytes == nil { clear() }
     }
 
     private func clear() {
@@ -249,33 +258,13 @@ final class KafkaFetchSession: @unchecked Sendable {
         due = []
         watchedAtFollowers = []
         id = 0
-        _ = room.change(from: heldCount ?? 0, to: 0)
-        heldCount = 0
+        memory.release(heldBytes ?? 0, to: .fetchSessions)
+        heldBytes = 0
     }
 
     /// The connection is gone.
     func close() {
         onWake = nil
         clear()
-    }
-}
-
-/// How many partitions the connections of a broker may keep from one request to the next.
-///
-/// Whoever finds no room is served all the same, and has to name all its partitions each time.
-final class KafkaFetchRoom: Sendable {
-    private let limit: Int
-    private let used = Atomic<Int>(0)
-
-    init(limit: Int) {
-        self.limit = limit
-    }
-
-    /// - Returns: `false` if there is not so much room; nothing is held then.
-    func change(from old: Int, to new: Int) -> Bool {
-        let used = self.used.add(new - old, ordering: .relaxed).newValue
-        guard new > old, used > limit else { return true }
-        self.used.subtract(new, ordering: .relaxed)
-        return false
     }
 }

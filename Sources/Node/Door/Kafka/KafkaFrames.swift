@@ -15,24 +15,29 @@ struct KafkaFrames {
     private static let startBytes = 6
     /// The shortest header: key, version, correlation id, and no client id.
     private static let leastBytes = 10
-    /// Taken before as much has come, to copy less.
-    private static let firstCapacity = 64 << 10
 
     init(limit: @escaping (Int16) -> Int) {
         self.limit = limit
     }
 
-    /// The bytes that are held of a request that is not complete.
-    var heldBytes: Int { frame.readableBytes }
+    /// The bytes that are missing of a request that was admitted.
+    var missingBytes: Int { size.map { $0 - frame.readableBytes } ?? 0 }
+
+    /// Whether a request has announced its length, and waits to be admitted.
+    var isWaiting: Bool { size == nil && frame.readableBytes == Self.startBytes }
 
     /// Takes bytes from `received` until a request is complete, and gives it without its length.
     ///
+    /// - Parameter admit: is asked with the length of each request before memory is taken for it. After `false`, the next
+    ///   call asks again.
     /// - Throws: if what comes is no request, or too large; nothing can be read after that.
-    mutating func next(from received: inout ByteBuffer) throws(Failure) -> ByteBuffer? {
+    mutating func next(from received: inout ByteBuffer, admit: (Int) -> Bool) throws(Failure)
+        -> ByteBuffer?
+    {
         if size == nil {
             take(Self.startBytes, from: &received)
             guard frame.readableBytes == Self.startBytes else { return nil }
-            try begin()
+            try begin(admit)
         }
         guard let size else { return nil }
         take(size, from: &received)
@@ -44,9 +49,9 @@ struct KafkaFrames {
         return frame
     }
 
-    private mutating func begin() throws(Failure) {
-        let length = Int(frame.readInteger(as: Int32.self) ?? 0)
-        let key = frame.readInteger(as: Int16.self) ?? -1
+    private mutating func begin(_ admit: (Int) -> Bool) throws(Failure) {
+        let length = Int(frame.getInteger(at: 0, as: Int32.self) ?? 0)
+        let key = frame.getInteger(at: 4, as: Int16.self) ?? -1
         guard length >= Self.leastBytes else {
             throw Failure(.invalidRequest, "a request says that it has \(length) bytes")
         }
@@ -56,7 +61,8 @@ struct KafkaFrames {
                 .invalidRequest,
                 "a request to API \(key) has \(length) bytes, more than the limit of \(limit)")
         }
-        frame = ByteBufferAllocator().buffer(capacity: min(length, Self.firstCapacity))
+        guard admit(length) else { return }
+        frame = ByteBufferAllocator().buffer(capacity: length)
         frame.writeInteger(key)
         size = length
     }

@@ -2,15 +2,15 @@ import Essentials
 import Synchronization
 import Testing
 
-@testable import Node
+@testable import Port
 
 /// The memory that answers may take up, and who gets it.
-@Suite struct FetchMemoryTests {
+@Suite struct ResponseMemoryTests {
     private final class Connection {}
 
     private final class Grants: Sendable {
-        private let state = Mutex<[(name: String, share: FetchMemory.Share)]>([])
-        func take(_ name: String, _ share: FetchMemory.Share) {
+        private let state = Mutex<[(name: String, share: MemoryBudget.Share)]>([])
+        func take(_ name: String, _ share: MemoryBudget.Share) {
             state.withLock { $0.append((name, share)) }
         }
         func release(_ name: String) {
@@ -28,10 +28,16 @@ import Testing
     private let one = Connection()
     private let other = Connection()
 
+    private func budget(forReads bytes: Int) -> MemoryBudget {
+        var limits = MemoryLimits()
+        limits.responses = 2 * bytes
+        return MemoryBudget(limits)
+    }
+
     private func take(
-        _ bytes: Int, _ name: String, for connection: Connection, of memory: FetchMemory,
+        _ bytes: Int, _ name: String, for connection: Connection, of memory: MemoryBudget,
         _ grants: Grants
-    ) -> FetchMemory.Waiter? {
+    ) -> MemoryBudget.Waiter? {
         switch memory.take(
             bytes, for: ObjectIdentifier(connection), orLater: { grants.take(name, $0) })
         {
@@ -44,16 +50,16 @@ import Testing
     }
 
     @Test func whoMustNotWaitGetsWhatThereIsNow() {
-        let memory = FetchMemory(limit: 1 << 20)
+        let memory = budget(forReads: 1 << 20)
         let first = memory.takeNow(1 << 20, for: ObjectIdentifier(one))
         #expect(memory.takeNow(1 << 20, for: ObjectIdentifier(one)) == nil)
         let second = memory.takeNow(1 << 20, for: ObjectIdentifier(other))
-        #expect(second?.byteCount == FetchMemory.leastBytes)
+        #expect(second?.byteCount == MemoryBudget.leastReadBytes)
         #expect(first?.byteCount == 1 << 20)
     }
 
     @Test func whatIsUsedUpIsWaitedForInOrder() {
-        let memory = FetchMemory(limit: 1 << 20)
+        let memory = budget(forReads: 1 << 20)
         let grants = Grants()
         #expect(take(1 << 20, "a", for: one, of: memory, grants) == nil)
         let waiters = ["b", "c", "d"].map { take(600_000, $0, for: one, of: memory, grants) }
@@ -67,16 +73,16 @@ import Testing
         #expect(grants.names == ["c", "d"])
         grants.release("c")
         grants.release("d")
-        #expect(memory.usedBytes == 0)
+        #expect(memory.usage(of: .responses).bytes == 0)
     }
 
     @Test func aConnectionThatHoldsNothingAlwaysGetsALittle() {
-        let memory = FetchMemory(limit: 1 << 20)
+        let memory = budget(forReads: 1 << 20)
         let grants = Grants()
         #expect(take(1 << 20, "stalled", for: one, of: memory, grants) == nil)
         #expect(take(100, "more", for: one, of: memory, grants) != nil)
         #expect(take(1 << 20, "a", for: other, of: memory, grants) == nil)
-        #expect(grants.bytes == [1 << 20, FetchMemory.leastBytes])
+        #expect(grants.bytes == [1 << 20, MemoryBudget.leastReadBytes])
         // And again each time it has taken its answer.
         for round in 0..<5 {
             #expect(take(1 << 20, "b\(round)", for: other, of: memory, grants) != nil)
@@ -86,7 +92,7 @@ import Testing
     }
 
     @Test func aWaiterThatIsGivenUpGetsNothing() {
-        let memory = FetchMemory(limit: 100)
+        let memory = budget(forReads: 100)
         let grants = Grants()
         #expect(take(100, "a", for: one, of: memory, grants) == nil)
         let b = take(100, "b", for: one, of: memory, grants)
@@ -96,11 +102,11 @@ import Testing
         grants.release("a")
         #expect(grants.names == ["c"])
         grants.release("c")
-        #expect(memory.usedBytes == 0)
+        #expect(memory.usage(of: .responses).bytes == 0)
     }
 
     @Test func aShareIsWhatWasNeededInTheEnd() {
-        let memory = FetchMemory(limit: 1_000)
+        let memory = budget(forReads: 1_000)
         let grants = Grants()
         guard
             case .share(let share) = memory.take(
@@ -112,23 +118,23 @@ import Testing
         #expect(take(500, "b", for: one, of: memory, grants) != nil)
         share.resize(to: 400)
         #expect(grants.names == ["b"])
-        #expect(memory.usedBytes == 900)
+        #expect(memory.usage(of: .responses).bytes == 900)
         // A single large batch.
         share.resize(to: 5_000)
-        #expect(memory.usedBytes == 5_500)
+        #expect(memory.usage(of: .responses).bytes == 5_500)
         grants.release("b")
         _ = consume share
-        #expect(memory.usedBytes == 0)
+        #expect(memory.usage(of: .responses).bytes == 0)
     }
 
     @Test(arguments: [1, 2, 3] as [UInt64])
     func whoeverWaitsGetsItsTurn(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
-        let memory = FetchMemory(limit: 300_000)
+        let memory = budget(forReads: 300_000)
         let connections = (0..<4).map { _ in Connection() }
         let grants = Grants()
         var wanted: Set<String> = []
-        var waiters: [String: FetchMemory.Waiter] = [:]
+        var waiters: [String: MemoryBudget.Waiter] = [:]
         for round in 0..<2_000 {
             switch Int.random(in: 0..<4, using: &generator) {
             case 0, 1:
@@ -151,13 +157,15 @@ import Testing
                 }
             }
             // Each may be over by what it always gets.
-            #expect(memory.usedBytes <= 300_000 + 4 * FetchMemory.leastBytes, "seed \(seed)")
+            #expect(
+                memory.usage(of: .responses).bytes <= 300_000 + 4 * MemoryBudget.leastReadBytes,
+                "seed \(seed)")
         }
         while let name = grants.names.first {
             wanted.remove(name)
             grants.release(name)
         }
         #expect(wanted.isEmpty, "seed \(seed)")
-        #expect(memory.usedBytes == 0, "seed \(seed)")
+        #expect(memory.usage(of: .responses).bytes == 0, "seed \(seed)")
     }
 }

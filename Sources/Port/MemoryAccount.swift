@@ -1,0 +1,120 @@
+internal import Essentials
+internal import Synchronization
+
+/// What one connection holds of the `MemoryBudget`.
+///
+/// Until `authenticate` is called, everything counts against the pool `unauthenticated`. Closing the account returns all
+/// that it holds, and later calls do nothing: an expected race, since an eviction comes from any thread.
+///
+/// `@unchecked Sendable`: the variables are guarded by the budget's lock.
+package final class MemoryAccount: @unchecked Sendable {
+    /// What the account holds of one pool.
+    struct Holding {
+        var bytes = 0
+        /// When the account last made progress with this memory.
+        var progressTime = MonotonicTime.zero
+        /// Bytes that were received or released since then.
+        var movedBytes = 0
+        /// Bytes that move to this pool when the client authenticates.
+        var deferredBytes = 0
+    }
+
+    /// A request that waits for memory.
+    enum Admission {
+        case none
+        case waiting(bytes: Int, ticket: Int, onRoom: @Sendable () -> Void)
+        /// The bytes are counted, and the connection has yet to ask again.
+        case granted
+    }
+
+    package let budget: MemoryBudget
+    let id: ObjectIdentifier?
+    let host: String
+    /// Rises with each account that is opened.
+    var number = 0
+    /// `nil` if the account is never evicted.
+    var evict: (@Sendable () -> Void)?
+    var isAuthenticated: Bool
+    var isClosed = false
+    var admission = Admission.none
+    private var holdings = MemoryPool.allCases.map { _ in Holding() }
+    private let pendingWrites = Atomic(0)
+
+    init(
+        in budget: MemoryBudget, id: ObjectIdentifier?, host: String,
+        evict: (@Sendable () -> Void)?
+    ) {
+        self.budget = budget
+        self.id = id
+        self.host = host
+        self.evict = evict
+        isAuthenticated = evict == nil
+    }
+
+    subscript(pool: MemoryPool) -> Holding {
+        get { holdings[pool.rawValue] }
+        set { holdings[pool.rawValue] = newValue }
+    }
+
+    var hasPendingWrites: Bool { pendingWrites.load(ordering: .relaxed) > 0 }
+
+    /// Whether the connection should read no more than it needs, because its requests may have to wait.
+    package var isUnderPressure: Bool {
+        budget.update { !isAuthenticated || $0.isUnderPressure }
+    }
+
+    /// Moves what the connection holds out of the allowance for unauthenticated connections.
+    package func authenticate() { budget.update { $0.authenticate(self) } }
+
+    /// Exempts the connection from eviction, because a node has proved that it is its own (X2).
+    package func protect() { budget.update { $0.protect(self) } }
+
+    /// Takes memory for a request that has yet to arrive, if there is room for it now.
+    ///
+    /// An admitted request never waits for memory again, so partial requests cannot deadlock.
+    package func admit(_ bytes: Int, to pool: MemoryPool = .requests) -> Bool {
+        budget.update { $0.admit(bytes, to: pool, for: self, onRoom: nil) }
+    }
+
+    /// Takes memory for a request that has yet to arrive, or else queues for it.
+    ///
+    /// After `false`, call it again with the same size: when `onRoom` was called, on any thread, and about once a second.
+    /// The request keeps its place in the queue.
+    package func admit(_ bytes: Int, orQueue onRoom: @escaping @Sendable () -> Void) -> Bool {
+        budget.update { $0.admit(bytes, to: .requests, for: self, onRoom: onRoom) }
+    }
+
+    /// Takes more memory for a request that was admitted; returns `false` if the request has to be refused.
+    package func charge(_ bytes: Int, to pool: MemoryPool = .requests) -> Bool {
+        budget.update { $0.charge(bytes, to: pool, for: self) }
+    }
+
+    /// Takes memory only if it fits below the pool's limit.
+    package func reserve(_ bytes: Int, in pool: MemoryPool) -> Bool {
+        budget.update { ledger in
+            guard ledger[pool].used + bytes <= ledger.limits[pool] else { return false }
+            ledger.change(by: bytes, in: pool, for: self)
+            return true
+        }
+    }
+
+    /// Counts memory that cannot be refused, which may evict connections, this one included.
+    package func take(_ bytes: Int, from pool: MemoryPool = .requests) {
+        guard bytes != 0 else { return }
+        budget.update { $0.change(by: bytes, in: pool, for: self) }
+    }
+
+    package func release(_ bytes: Int, to pool: MemoryPool = .requests) { take(-bytes, from: pool) }
+
+    /// Records that more of an admitted request has arrived, so that the connection does not count as stalled.
+    package func received(_ bytes: Int, in pool: MemoryPool = .requests) {
+        budget.update { $0.recordProgress(bytes, in: pool, for: self) }
+    }
+
+    /// Records that a produce request waits for disks or replicas, which is no stall of its client.
+    package func beginWrite() { pendingWrites.add(1, ordering: .relaxed) }
+
+    package func endWrite() { pendingWrites.subtract(1, ordering: .relaxed) }
+
+    package func close() { budget.update { $0.close(self) } }
+}

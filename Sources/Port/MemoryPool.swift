@@ -1,0 +1,67 @@
+/// A part of the memory budget, with a limit of its own.
+///
+/// No pool waits for memory of another one, so requests and responses cannot deadlock, and neither can starve nodes.
+package enum MemoryPool: Int, CaseIterable, Sendable {
+    /// Headers, bodies and decoded requests, until their calls end.
+    case requests
+    /// Responses, from when their records are read until the socket has them.
+    case responses
+    /// The partitions that Kafka consumers keep from one fetch to the next.
+    case fetchSessions
+    /// What worker threads need to decompress and convert records.
+    case decompression
+    /// Everything that is held for connections that have yet to authenticate.
+    case unauthenticated
+    /// Requests to the methods that only nodes call.
+    case nodes
+
+    /// The label of the pool in metrics and logs.
+    package var name: String { self == .fetchSessions ? "fetch_sessions" : "\(self)" }
+
+    /// The setting from which the pool's limit follows.
+    package var setting: String {
+        switch self {
+        case .requests, .fetchSessions, .decompression, .nodes: "queued.max.request.bytes"
+        case .responses: "queued.max.response.bytes"
+        case .unauthenticated: "queued.max.unauthenticated.bytes"
+        }
+    }
+
+    /// Whether running out of it only makes the node slower, so that no connection is closed for it.
+    package var isOptional: Bool { self == .fetchSessions || self == .decompression }
+}
+
+/// The sizes of the pools, in bytes.
+package struct MemoryLimits: Sendable, Hashable {
+    package var requests = 512 << 20
+    package var responses = 256 << 20
+    package var unauthenticated = 64 << 20
+    /// The least limit of responses and of node traffic: one record batch or metadata response has to fit.
+    package var leastLimit = 64 << 20
+
+    package init() {}
+
+    /// The largest request that can ever be admitted.
+    package var largestRequest: Int { requests / 4 * 3 }
+
+    /// The most that the pool holds.
+    package subscript(pool: MemoryPool) -> Int {
+        switch pool {
+        case .requests: requests
+        case .responses: max(responses, leastLimit)
+        case .fetchSessions: requests / 4
+        case .decompression: requests / 2
+        case .unauthenticated: unauthenticated
+        case .nodes: max(requests / 4, leastLimit)
+        }
+    }
+
+    /// The usage from which clients wait for the pool; the rest is kept for connections that hold little.
+    func backPressureLevel(of pool: MemoryPool) -> Int {
+        switch pool {
+        case .requests, .nodes: self[pool] / 2
+        case .responses: responses / 2
+        case .fetchSessions, .decompression, .unauthenticated: self[pool]
+        }
+    }
+}

@@ -1,0 +1,46 @@
+internal import NIOCore
+
+/// How much a connection reads at once.
+///
+/// `@unchecked Sendable`: touched on the connection's event loop only.
+package final class ReadSize: @unchecked Sendable {
+    /// The size of the only receive buffer that a connection keeps.
+    package static let small = 16 << 10
+
+    package var maxBytes = Int.max
+    /// What is missing of a request that has its memory; `nil` if the protocol keeps nothing that it cannot admit.
+    package var expectedBytes: Int?
+
+    package init() {}
+}
+
+/// Allocates receive buffers that are freed after their read, so that an idle connection keeps only a small one.
+///
+/// SwiftNIO keeps a connection's first buffer. It allocates a temporary one if the allocator gives no size hint and says
+/// that the next buffer may be larger.
+struct ReceiveBuffers: RecvByteBufferAllocator {
+    private let size: ReadSize
+    private let account: MemoryAccount
+    private var adaptive = SocketOptions.recvAllocator
+
+    init(size: ReadSize, account: MemoryAccount) {
+        self.size = size
+        self.account = account
+    }
+
+    private var wantedBytes: Int { min(adaptive.nextBufferSize() ?? 0, size.maxBytes) }
+
+    func buffer(allocator: ByteBufferAllocator) -> ByteBuffer {
+        var bytes = wantedBytes
+        // What follows the expected bytes may have to wait for memory, so little of it is read.
+        if let expected = size.expectedBytes, expected < bytes, account.isUnderPressure {
+            while bytes > max(expected, ReadSize.small) { bytes /= 2 }
+        }
+        return allocator.buffer(capacity: bytes)
+    }
+
+    mutating func record(actualReadBytes: Int) -> Bool {
+        _ = adaptive.record(actualReadBytes: actualReadBytes)
+        return wantedBytes > ReadSize.small
+    }
+}

@@ -1,0 +1,52 @@
+package import NIOCore
+
+/// Counts what was written to a connection against the pool `responses`, until the socket has taken it.
+///
+/// Usually the socket takes everything at once, and the budget is not touched.
+package final class UnsentBytesHandler: ChannelOutboundHandler {
+    package typealias OutboundIn = ByteBuffer
+    package typealias OutboundOut = ByteBuffer
+
+    /// What a write and a flush that wait take beside their bytes; over TLS each flush has a buffer of its own.
+    private static let writeOverhead = 128
+    private static let flushOverhead = 4 << 10
+
+    /// `false` for the connections of nodes.
+    package var isCounting = true
+    private let account: MemoryAccount
+    /// Bytes since the last flush, without those that `shares` count already.
+    private var unflushedBytes = 0
+    private var shares: [MemoryBudget.Share] = []
+
+    package init(_ account: MemoryAccount) {
+        self.account = account
+    }
+
+    /// Keeps a share that counts some of the bytes of the next flush until these are sent.
+    package func hold(_ share: MemoryBudget.Share) {
+        shares.append(share)
+        unflushedBytes -= share.byteCount
+    }
+
+    package func write(
+        context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?
+    ) {
+        unflushedBytes += unwrapOutboundIn(data).readableBytes + Self.writeOverhead
+        context.write(data, promise: promise)
+    }
+
+    package func flush(context: ChannelHandlerContext) {
+        let (bytes, held) = (max(0, unflushedBytes), shares)
+        (unflushedBytes, shares) = (0, [])
+        context.flush()
+        guard isCounting, bytes > 0 || !held.isEmpty,
+            let waiting = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes),
+            waiting > 0
+        else { return }
+        // A buffer stays in memory until its last byte is sent, so the whole flush counts.
+        let share = account.share(ofResponse: bytes + Self.flushOverhead)
+        let isSent = context.eventLoop.makePromise(of: Void.self)
+        isSent.futureResult.whenComplete { _ in withExtendedLifetime((share, held)) {} }
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: isSent)
+    }
+}

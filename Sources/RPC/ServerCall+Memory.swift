@@ -1,0 +1,95 @@
+internal import HTTP2
+internal import NIOCore
+internal import Port
+
+/// How a call counts against the memory budget.
+extension ServerCall {
+    /// The bytes that a call has taken from its connection's account.
+    struct HeldMemory {
+        /// The header fields and the state of the call, until its stream is closed.
+        var head = 0
+        /// The message that is arriving or being served.
+        var body = 0
+        var decoded = 0
+        /// The connection counts `body` among its complete requests.
+        var isComplete = false
+        var isWrite = false
+    }
+
+    /// The state of a call and its stream, with a small response.
+    private static let overheadBytes = 2 << 10
+    private static let smallResponseBytes = 512
+    /// What a queued message takes beside its bytes.
+    private static let messageOverheadBytes = 256
+
+    /// Counts `bytes` more against the memory budget until the call ends.
+    ///
+    /// - Returns: `false` if there is no memory, and the request has to be refused with a retriable error.
+    package func charge(_ bytes: Int) -> Bool {
+        guard !isClosed, connection.memory.charge(bytes, to: pool) else { return false }
+        held.decoded += bytes
+        return true
+    }
+
+    /// Records that the call waits for disks or replicas, so that its client does not count as stalled.
+    package func markAsWrite() {
+        guard !isClosed, !held.isWrite else { return }
+        held.isWrite = true
+        connection.memory.beginWrite()
+    }
+
+    func admitHead() -> Bool {
+        guard stream.isAttached else { return true }
+        let bytes = Self.overheadBytes + stream.headers.listBytes
+        guard connection.memory.admit(bytes, to: pool) else { return false }
+        held.head = bytes
+        return true
+    }
+
+    func releaseHead() {
+        connection.memory.release(held.head, to: pool)
+        held.head = 0
+    }
+
+    func admitBody(_ bytes: Int) -> Bool {
+        guard connection.memory.admit(bytes, to: pool) else { return false }
+        held.body += bytes
+        return true
+    }
+
+    func completeBody() {
+        held.isComplete = true
+        connection.changeCompleteBytes(by: held.body)
+    }
+
+    /// Frees the message, and what was charged for decoding beyond `decoded` bytes.
+    func releaseBody(keepingDecoded decoded: Int = .max) {
+        let old = held
+        request = ByteBuffer()
+        (held.body, held.decoded, held.isComplete) = (0, min(old.decoded, decoded), false)
+        connection.memory.release(old.body + old.decoded - held.decoded, to: pool)
+        if old.isComplete { connection.changeCompleteBytes(by: -old.body) }
+    }
+
+    /// Frees the request of a closed call, whose stream may stay open for as long as the client does not read.
+    func releaseRequest() {
+        assembler = MessageFraming.Assembler()
+        releaseBody(keepingDecoded: 0)
+        if held.isWrite { connection.memory.endWrite() }
+    }
+
+    /// Returns what counts a message until it is sent; `taken` is what was granted before its records were read.
+    func share(for pieces: [ByteBuffer], _ taken: MemoryBudget.Share? = nil) -> MemoryBudget.Share?
+    {
+        let bytes = pieces.reduce(Self.messageOverheadBytes) { $0 + $1.readableBytes }
+        if let taken {
+            // Records that were converted may have grown.
+            if bytes > taken.byteCount { taken.resize(to: bytes) }
+            return taken
+        }
+        guard pool != .nodes, route?.isStreaming == true || bytes > Self.smallResponseBytes else {
+            return nil
+        }
+        return connection.memory.share(ofResponse: bytes)
+    }
+}

@@ -1,0 +1,173 @@
+import Essentials
+import NIOCore
+import NIOEmbedded
+import Synchronization
+import Testing
+
+@testable import Port
+
+/// Who gets memory, who waits, and whose connection is closed (X1, X2).
+@Suite struct MemoryBudgetTests {
+    private final class World: Sendable {
+        let time = Mutex(MonotonicTime.zero)
+        let events = Mutex<[String]>([])
+        let connections = Mutex<[World]>([])
+
+        func record(_ event: String) { events.withLock { $0.append(event) } }
+    }
+
+    private static let megabyte = 1 << 20
+    private let world = World()
+    private let memory: MemoryBudget
+    private var events: [String] { world.events.withLock { $0 } }
+
+    init() {
+        var limits = MemoryLimits()
+        (limits.requests, limits.responses) = (16 << 20, 16 << 20)
+        (limits.unauthenticated, limits.leastLimit) = (1 << 20, 4 << 20)
+        memory = MemoryBudget(limits) { [world] in world.time.withLock { $0 } }
+    }
+
+    private func pass(_ time: Duration) { world.time.withLock { $0 = $0 + time } }
+
+    private func open(_ name: String, host: String = "h", isAuthenticated: Bool = true)
+        -> MemoryAccount
+    {
+        let connection = World()
+        world.connections.withLock { $0.append(connection) }
+        let caller = Caller(
+            address: "\(host):1", listener: "L", connection: ObjectIdentifier(connection))
+        let account = memory.openAccount(for: caller) { [world] in world.record("evict \(name)") }
+        if isAuthenticated { account.authenticate() }
+        return account
+    }
+
+    private func queue(_ megabytes: Int, _ name: String, _ account: MemoryAccount) -> Bool {
+        account.admit(megabytes << 20) { [world] in world.record("room \(name)") }
+    }
+
+    @Test func largeRequestsWaitInOrderAndSmallOnesPass() {
+        let (a, b, c, small) = (open("a"), open("b"), open("c"), open("small"))
+        #expect(queue(7, "a", a))
+        #expect(!queue(6, "b", b) && !queue(3, "c", c) && !queue(6, "b", b))
+        #expect(small.admit(10_000) {})
+        a.release(7 << 20)
+        #expect(events == ["room b"])
+        #expect(queue(6, "b", b))
+        b.close()
+        #expect(events == ["room b", "room c"] && queue(3, "c", c))
+        #expect(memory.usage(of: .requests).bytes == (3 << 20) + 10_000)
+    }
+
+    @Test func onlyStalledConnectionsAreEvictedForOneThatWaits() {
+        let (idle, parked, slow) = (open("idle"), open("parked"), open("slow"))
+        let (writer, waiter) = (open("writer"), open("waiter"))
+        idle.take(100_000)
+        for account in [parked, slow, writer] { account.take(4 << 20) }
+        writer.beginWrite()
+        pass(.seconds(60))
+        #expect(events.isEmpty)
+        slow.received(Self.megabyte)
+        #expect(!queue(3, "waiter", waiter))
+        #expect(events == ["evict parked"])
+    }
+
+    @Test func atTheLimitTheConnectionThatDoesNotReadIsEvicted() {
+        let (deaf, reader) = (open("deaf"), open("reader"))
+        let unread = deaf.share(ofResponse: 7 << 20)
+        pass(.seconds(5))
+        let response = reader.share(ofResponse: 10 << 20)
+        #expect(events == ["evict deaf"])
+        _ = consume unread
+        #expect(memory.usage(of: .responses).bytes == response.byteCount)
+    }
+
+    @Test func aChargeThatDoesNotFitIsRefusedAndEvictsNoSmallerHolder() {
+        let (other, greedy) = (open("other"), open("greedy"))
+        other.take(5 << 20)
+        #expect(!greedy.charge(12 << 20) && !greedy.charge(100 << 20) && greedy.charge(10 << 20))
+        #expect(events.isEmpty && memory.usage(of: .requests).refusals == 2)
+    }
+
+    @Test func aProvenNodeIsNeitherRefusedNorEvicted() {
+        let (node, client) = (open("node"), open("client"))
+        node.protect()
+        client.take(15 << 20)
+        #expect(node.admit(50 << 20, to: .nodes))
+        node.take(20 << 20, from: .responses)
+        #expect(events.isEmpty)
+    }
+
+    @Test func anAddressThatFloodsThePortLosesItsOwnOldestConnections() {
+        let login = open("login", host: "good", isAuthenticated: false)
+        login.take(PortConnection.fixedBytes, from: .unauthenticated)
+        #expect(login.admit(5_000))
+        for number in 0..<100 {
+            pass(.milliseconds(1))
+            open("\(number)", host: "bad", isAuthenticated: false)
+                .take(PortConnection.fixedBytes, from: .unauthenticated)
+            #expect(memory.usage(of: .unauthenticated).bytes <= Self.megabyte)
+        }
+        #expect(events.count > 80 && events == events.indices.map { "evict \($0)" })
+        #expect(memory.usage(of: .requests).bytes == 0)
+        login.authenticate()
+        #expect(memory.usage(of: .requests).bytes == 5_000)
+    }
+
+    @Test func itIsKnownForHowLongAndByWhomAPoolIsExhausted() {
+        let account = open("a", host: "10.0.0.7")
+        account.take(9 << 20)
+        pass(.seconds(40))
+        #expect(memory.usage(of: .requests).exhaustedTime == .seconds(40))
+        #expect(memory.largestHolder(of: .requests) == "10.0.0.7")
+        account.release(5 << 20)
+        #expect(memory.usage(of: .requests).exhaustedTime == .zero)
+    }
+
+    @Test(arguments: [1, 2, 3] as [UInt64])
+    func underOverloadEveryRequestIsServedAndNoConnectionIsClosed(seed: UInt64) {
+        var generator = SeededGenerator(seed: seed)
+        let accounts = (0..<40).map { open("\($0)") }
+        var sizes = accounts.map { _ in
+            (0..<3).map { _ in Int.random(in: 1...(2 << 20), using: &generator) }
+        }
+        var held = accounts.map { _ in 0 }
+        for _ in 0..<1_000_000 {
+            let index = Int.random(in: accounts.indices, using: &generator)
+            if held[index] > 0 {
+                accounts[index].release(held[index])
+                held[index] = 0
+            } else if let size = sizes[index].last, accounts[index].admit(size, orQueue: {}) {
+                held[index] = sizes[index].removeLast()
+            }
+            if sizes.allSatisfy(\.isEmpty) { break }
+        }
+        #expect(sizes.joined().isEmpty && events.isEmpty, "seed \(seed)")
+    }
+
+    @Test func largeWritesReachTLSInPartsAndInOrder() throws {
+        let channel = EmbeddedChannel(handler: TLSWriteSplitter())
+        let bytes = (0..<200_000).map { UInt8(truncatingIfNeeded: $0 / 7) }
+        channel.write(ByteBuffer(bytes: bytes[..<10]), promise: nil)
+        try channel.writeOutbound(ByteBuffer(bytes: bytes[10...]))
+        var sent: [UInt8] = []
+        while let part = try channel.readOutbound(as: ByteBuffer.self) {
+            #expect(part.readableBytes <= TLSWriteSplitter.partBytes)
+            sent += part.readableBytesView
+        }
+        #expect(sent == bytes)
+    }
+
+    @Test func aConnectionKeepsOnlyASmallReceiveBuffer() {
+        var pool = NIOPooledRecvBufferAllocator(
+            capacity: Int(SocketOptions.maxMessagesPerRead),
+            recvAllocator: ReceiveBuffers(size: ReadSize(), account: open("a")))
+        func read(_ bytes: Int) -> Int {
+            let capacity = pool.buffer(allocator: ByteBufferAllocator()) { $0.capacity }.1
+            pool.record(actualReadBytes: min(bytes, capacity))
+            return capacity
+        }
+        #expect((0..<10).map { _ in read(.max) }.last == 512 << 10)
+        #expect((0..<20).map { _ in read(10) }.last == ReadSize.small)
+    }
+}
