@@ -3,11 +3,16 @@ internal import FoundationEssentials
 package import Protocol
 
 extension AccessChange {
+    /// The salt key is stored as a credential with this mechanism and no user.
+    private static let saltKeyMechanism = "salt-key"
+
     /// - Throws: `INVALID_REQUEST` for a name that stands for nothing.
     package init(_ wire: WireAccessChange) throws(Failure) {
         switch wire.kind {
         case .addRule(let rule)?: self = .rule(try AccessRule(rule), exists: true)
         case .removeRule(let rule)?: self = .rule(try AccessRule(rule), exists: false)
+        case .credential(let wire)? where wire.mechanism == Self.saltKeyMechanism:
+            self = .saltKey(Array(wire.serverKey))
         case .credential(let wire)?:
             let credential = ScramCredential(
                 salt: Array(wire.salt), iterations: Int(wire.iterations),
@@ -48,6 +53,9 @@ extension AccessChange {
             wire.quota.clientID = key.clientID
             wire.quota.name = key.kind.name
             wire.quota.perSecond = limit ?? 0
+        case .saltKey(let key):
+            wire.credential.mechanism = Self.saltKeyMechanism
+            wire.credential.serverKey = Data(key)
         }
         return wire
     }
@@ -83,6 +91,7 @@ extension WireDescribeAccessResponse {
             switch change {
             case .rule(let rule, _): rules.append(rule.wire)
             case .roles: roles.append(change.wire.roles)
+            case .saltKey: break
             case .quota: quotas.append(change.wire.quota)
             case .credential(let user, let mechanism, let credential):
                 var wire = WireUserCredential()

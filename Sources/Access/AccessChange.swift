@@ -6,6 +6,8 @@ package enum AccessChange: Equatable, Sendable {
     case credential(user: String, ScramMechanism, ScramCredential?)
     case roles(user: String, [String])
     case quota(QuotaKey, perSecond: Int64?)
+    /// See `AccessImage.saltKey`; only the controller makes this change.
+    case saltKey([UInt8])
 
     /// Checks what an operator asks for.
     ///
@@ -13,10 +15,11 @@ package enum AccessChange: Equatable, Sendable {
     package func validate() throws(Failure) {
         switch self {
         case .rule(let rule, _):
-            guard rule.principal.hasPrefix("User:") || rule.principal.hasPrefix("Role:") else {
+            let name = ["User:", "Role:"].compactMap(rule.principal.removingBytes).first
+            guard let name else {
                 throw Failure(.invalidRequest, "a principal is written User:NAME or Role:NAME")
             }
-            try Self.check(String(rule.principal.dropFirst(5)), "a principal's name")
+            try Self.check(name, "a principal's name")
             try Self.check(rule.scope.resource.name, "a resource's name")
             try Self.check(rule.host, "a host")
         case .credential(let user, let mechanism, let credential):
@@ -40,6 +43,8 @@ package enum AccessChange: Equatable, Sendable {
             for role in roles { try Self.check(role, "a role's name") }
         case .quota(let key, _):
             try Self.check(key.user + key.clientID, "the user or client id of a quota")
+        case .saltKey:
+            throw Failure(.invalidRequest, "only the controller sets the salt key")
         }
     }
 
@@ -70,6 +75,7 @@ extension AccessChange: CustomStringConvertible {
         case .roles(let user, let roles):
             "user \(user) has the roles: \(roles.isEmpty ? "none" : roles.joined(separator: ", "))"
         case .quota(let key, let limit): "\(key) is \(limit.map { "\($0)" } ?? "not limited")"
+        case .saltKey: "the salt key for unknown users is set"
         }
     }
 }

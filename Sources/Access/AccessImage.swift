@@ -1,44 +1,92 @@
-package import HashTreeCollections
+internal import Essentials
+internal import HashTreeCollections
 
 /// The part of the cluster's metadata that says who the users are, what they may do, and how much of it.
 package struct AccessImage: Equatable, Sendable {
     package private(set) var rules = AccessRules()
-    /// By the names of users; no entry is empty.
-    package private(set) var credentials:
-        TreeDictionary<String, [ScramMechanism: ScramCredential]> = [:]
-    package private(set) var roles: TreeDictionary<String, [String]> = [:]
-    /// Bytes or requests a second.
-    package private(set) var quotas: TreeDictionary<QuotaKey, Int64> = [:]
+    /// No entry is empty.
+    package private(set) var credentials = UserMap<[ScramMechanism: ScramCredential]>()
+    /// How many credentials have each shape; those made up for unknown users imitate them.
+    package private(set) var credentialShapes: [ScramCredential.Shape: Int] = [:]
+    /// The secret from which the salts of unknown users are derived; `nil` until the controller has stored one.
+    package private(set) var saltKey: [UInt8]?
+    package private(set) var roles = UserMap<[String]>()
+    /// Bytes or requests a second, by the quota's key without its user; no entry is empty.
+    private var quotas: TreeDictionary<QuotaKey, UserMap<Int64>> = [:]
+    private var quotaCount = 0
 
     package init() {}
 
     /// How many rules, users and quotas there are.
-    package var count: Int { rules.count + credentials.count + roles.count + quotas.count }
+    package var count: Int { rules.count + credentials.count + roles.count + quotaCount }
 
     package mutating func apply(_ change: AccessChange) {
         switch change {
         case .rule(let rule, let exists):
             rules.set(rule, exists: exists)
         case .credential(let user, let mechanism, let credential):
-            credentials[user, default: [:]][mechanism] = credential
-            if credentials[user]?.isEmpty == true { credentials[user] = nil }
+            var known = credentials[user] ?? [:]
+            for (counted, step) in [(known[mechanism], -1), (credential, 1)] {
+                guard let shape = counted?.shape(mechanism) else { continue }
+                let count = credentialShapes[shape, default: 0] + step
+                credentialShapes[shape] = count == 0 ? nil : count
+            }
+            known[mechanism] = credential
+            credentials[user] = known.isEmpty ? nil : known
         case .roles(let user, let names):
-            roles[user] = names.isEmpty ? nil : Set(names).sorted()
+            let sorted = Set(names.map(Bytewise.init)).sorted().map(\.wrappedValue)
+            roles[user] = sorted.isEmpty ? nil : sorted
         case .quota(let key, let limit):
-            quotas[key] = limit
+            var limits = quotas[key.of("")] ?? UserMap()
+            quotaCount -= limits.count
+            limits[key.user] = limit
+            quotaCount += limits.count
+            quotas[key.of("")] = limits.isEmpty ? nil : limits
+        case .saltKey(let key):
+            saltKey = key
+        }
+    }
+
+    /// What a change meant to releases that took canonically equivalent names for one name.
+    ///
+    /// They applied it to the entry that was stored first. Records below metadata level 7 keep that meaning, so that a replay
+    /// agrees with the snapshots of those releases, and does not bring back a user or an ACL that was deleted (X9).
+    /// - Returns: `nil` if the change means the same when names are compared by their bytes.
+    package func legacyMeaning(of change: AccessChange) -> AccessChange? {
+        switch change {
+        case .rule(let rule, let exists):
+            return rules.otherSpelling(of: rule).map { .rule($0, exists: exists) }
+        case .credential(let user, let mechanism, let credential):
+            let stored = credentials.storedName(of: user)
+            return stored.hasSameBytes(as: user)
+                ? nil : .credential(user: stored, mechanism, credential)
+        case .roles(let user, let names):
+            let (stored, distinct) = (roles.storedName(of: user), Set(names))
+            return stored.hasSameBytes(as: user)
+                && distinct.count == Set(names.map(Bytewise.init)).count
+                ? nil : .roles(user: stored, distinct.sorted())
+        case .quota(let key, let limit):
+            let stored = key.of(quotas[key.of("")]?.storedName(of: key.user) ?? key.user)
+            return stored == key ? nil : .quota(stored, perSecond: limit)
+        case .saltKey:
+            return nil
         }
     }
 
     /// The changes that make this image of an empty one; equal images give equal lists.
     package var changes: [AccessChange] {
         var changes = rules.all.map { AccessChange.rule($0, exists: true) }
-        for (user, known) in credentials.sorted(by: { $0.key < $1.key }) {
+        for (user, known) in credentials.sorted {
             for mechanism in ScramMechanism.allCases where known[mechanism] != nil {
                 changes.append(.credential(user: user, mechanism, known[mechanism]))
             }
         }
-        changes += roles.sorted { $0.key < $1.key }.map { .roles(user: $0.key, $0.value) }
-        changes += quotas.sorted { $0.key < $1.key }.map { .quota($0.key, perSecond: $0.value) }
+        changes += roles.sorted.map { .roles(user: $0.user, $0.value) }
+        let limits = quotas.flatMap { key, limits in
+            limits.sorted.map { (key: key.of($0.user), value: $0.value) }
+        }
+        changes += limits.sorted { $0.key < $1.key }.map { .quota($0.key, perSecond: $0.value) }
+        if let saltKey { changes.append(.saltKey(saltKey)) }
         return changes
     }
 
@@ -52,8 +100,8 @@ package struct AccessImage: Equatable, Sendable {
         guard !quotas.isEmpty else { return nil }
         for user in [client.user, "*", ""] {
             for id in client.id.isEmpty ? ["*", ""] : [client.id, "*", ""] {
-                let key = QuotaKey(kind, user: user, clientID: id)
-                if let limit = quotas[key] { return (key, limit) }
+                let key = QuotaKey(kind, clientID: id)
+                if let limit = quotas[key]?[user] { return (key.of(user), limit) }
             }
         }
         return nil

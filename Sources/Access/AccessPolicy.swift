@@ -1,3 +1,5 @@
+package import Essentials
+
 /// Decides what a user may do, by the rules and by what a node's own configuration adds to them.
 package struct AccessPolicy: Sendable {
     package enum Verdict: Equatable, Sendable {
@@ -31,11 +33,10 @@ package struct AccessPolicy: Sendable {
         }
     }
 
-    /// Their names, without `User:`.
-    package let superUsers: Set<String>
+    package let superUsers: Set<Principal>
     package let allowsUnprotected: Bool
 
-    package init(superUsers: Set<String> = [], allowsUnprotected: Bool = false) {
+    package init(superUsers: Set<Principal> = [], allowsUnprotected: Bool = false) {
         self.superUsers = superUsers
         self.allowsUnprotected = allowsUnprotected
     }

@@ -1,3 +1,5 @@
+package import Essentials
+
 /// An entry of an access control list: who may, or may not, do what with which resources (KIP-11, KIP-290).
 package struct AccessRule: Hashable, Sendable {
     /// The resources that a rule is about.
@@ -20,7 +22,7 @@ package struct AccessRule: Hashable, Sendable {
     }
 
     /// `User:alice`, `User:*` or `Role:readers`.
-    package var principal: String
+    @Bytewise package var principal: String
     /// An IP address, or `*`.
     package var host: String
     package var operation: AccessOperation
@@ -49,7 +51,8 @@ package struct AccessRule: Hashable, Sendable {
         let resource = scope.resource
         var words = [
             Self.option(
-                principal.hasPrefix("Role:") ? "role" : "user", String(principal.dropFirst(5))),
+                principal.utf8.starts(with: "Role:".utf8) ? "role" : "user",
+                String(decoding: principal.utf8.dropFirst(5), as: UTF8.self)),
             Self.option(denies ? "deny" : "allow", operation.name),
             resource.kind == .cluster
                 ? "--cluster" : Self.option(resource.kind.name, resource.name),
@@ -72,9 +75,9 @@ package struct AccessRule: Hashable, Sendable {
 extension AccessRule: Comparable {
     package static func < (left: AccessRule, right: AccessRule) -> Bool { left.order < right.order }
 
-    private var order: (String, Int8, String, Int8, String, Int) {
+    private var order: (Bytewise, Int8, String, Int8, String, Int) {
         (
-            principal, scope.resource.kind.rawValue, scope.resource.name, operation.rawValue, host,
+            _principal, scope.resource.kind.rawValue, scope.resource.name, operation.rawValue, host,
             (scope.isPrefix ? 2 : 0) + (denies ? 1 : 0)
         )
     }

@@ -1,3 +1,4 @@
+internal import Essentials
 internal import HashTreeCollections
 
 /// All access rules, kept so that a decision looks only at those about its resource.
@@ -18,11 +19,13 @@ package struct AccessRules: Equatable, Sendable {
     private static let maxComparedBytes = 4096
 
     /// By scope and principal; each list is sorted, and none is empty.
+    ///
+    /// Principals that Unicode takes for equivalent share a list, so its reader has to compare their bytes (X9).
     private var rules: TreeDictionary<AccessRule.Scope, TreeDictionary<String, [AccessRule]>> = [:]
     /// How many rules have a prefix of each length in characters.
     private var prefixLengths: [Int: Int] = [:]
     /// How many rules let each principal write some topic.
-    private var writers: TreeDictionary<String, Int> = [:]
+    private var writers = UserMap<Int>()
     package private(set) var count = 0
 
     /// Every rule, sorted.
@@ -41,6 +44,15 @@ package struct AccessRules: Equatable, Sendable {
         if rule.scope.isPrefix { change(&prefixLengths[rule.scope.resource.name.count]) }
         if !rule.denies, rule.scope.resource.kind == .topic, rule.covers(.write) {
             change(&writers[rule.principal])
+        }
+    }
+
+    /// The stored rule that differs from this one only by a canonically equivalent spelling of its principal.
+    func otherSpelling(of rule: AccessRule) -> AccessRule? {
+        rules[rule.scope]?[rule.principal]?.first { stored in
+            var respelled = rule
+            respelled.principal = stored.principal
+            return stored == respelled && stored != rule
         }
     }
 
@@ -71,7 +83,9 @@ package struct AccessRules: Equatable, Sendable {
             if finding == .unprotected { finding = .noneFits }
             for principal in principals {
                 for rule in byPrincipal[principal] ?? []
-                where rule.covers(operation) && (rule.host == "*" || rule.host == host()) {
+                where rule.covers(operation) && rule.principal.hasSameBytes(as: principal)
+                    && (rule.host == "*" || rule.host == host())
+                {
                     if rule.denies { return .rule(rule) }
                     finding = .rule(rule)
                 }

@@ -1,3 +1,5 @@
+package import Essentials
+
 /// What a quota limits.
 package enum QuotaKind: String, Sendable, CaseIterable, NamedChoice {
     case produce = "producer_byte_rate"
@@ -11,7 +13,7 @@ package enum QuotaKind: String, Sendable, CaseIterable, NamedChoice {
 package struct QuotaKey: Hashable, Sendable, Comparable, CustomStringConvertible {
     package var kind: QuotaKind
     /// A name; `*` for each one that has no quota of its own; empty if all share the quota.
-    package var user: String
+    @Bytewise package var user: String
     package var clientID: String
 
     package init(_ kind: QuotaKind, user: String = "", clientID: String = "") {
@@ -21,8 +23,11 @@ package struct QuotaKey: Hashable, Sendable, Comparable, CustomStringConvertible
     }
 
     package static func < (left: QuotaKey, right: QuotaKey) -> Bool {
-        (left.user, left.clientID, left.kind.name) < (right.user, right.clientID, right.kind.name)
+        (left._user, left.clientID, left.kind.name) < (right._user, right.clientID, right.kind.name)
     }
+
+    /// The same quota of another user.
+    func of(_ user: String) -> QuotaKey { QuotaKey(kind, user: user, clientID: clientID) }
 
     package var description: String {
         let owners = [("user", user), ("client", clientID)].filter { !$0.1.isEmpty }

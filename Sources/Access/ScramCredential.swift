@@ -9,6 +9,16 @@ package enum ScramMechanism: Int8, Sendable, CaseIterable, NamedChoice {
 
 /// What is kept of a password: enough to check it, and not enough to sign in (RFC 5802, section 3).
 package struct ScramCredential: Equatable, Sendable {
+    /// What a client can tell about a credential from the SCRAM challenge, without knowing the password.
+    package struct Shape: Hashable, Sendable {
+        package var mechanism: ScramMechanism
+        package var iterations: Int
+        package var saltBytes: Int
+        /// The salt consists of `textSaltCharacters`, as those of Kafka's Java tools do.
+        package var isSaltText: Bool
+    }
+
+    package static let textSaltCharacters = Array("0123456789abcdefghijklmnopqrstuvwxyz".utf8)
     package static let allowedIterations = 4096...16384
 
     package var salt: [UInt8]
@@ -21,5 +31,11 @@ package struct ScramCredential: Equatable, Sendable {
         self.iterations = iterations
         self.storedKey = storedKey
         self.serverKey = serverKey
+    }
+
+    func shape(_ mechanism: ScramMechanism) -> Shape {
+        Shape(
+            mechanism: mechanism, iterations: iterations, saltBytes: salt.count,
+            isSaltText: salt.allSatisfy(Self.textSaltCharacters.contains))
     }
 }

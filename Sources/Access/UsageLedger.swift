@@ -2,7 +2,7 @@ package import Essentials
 
 /// A client as quotas know it.
 package struct ClientName: Hashable, Sendable {
-    package let user: String
+    @Bytewise package private(set) var user: String
     package let id: String
 
     package init(user: String, id: String) {

@@ -1,3 +1,5 @@
+internal import Essentials
+
 /// A node's listeners, and what protects them.
 extension NodeConfiguration {
     /// What becomes of a request that the access rules do not allow.
@@ -90,7 +92,7 @@ extension NodeConfiguration {
             self.requiresNodeProof || self.authorization != .enforce, "cluster.node.proof.required",
             "must not be false where rules are enforced", "leave it out")
         try require(
-            self.tokenKeys == nil || self.tokenAudience != nil,
+            self.tokenKeys == nil || !self.tokenAudiences.isEmpty,
             "sasl.oauthbearer.jwks.endpoint.url",
             "would let in tokens that are meant for other services",
             "set sasl.oauthbearer.expected.audience")
@@ -104,15 +106,17 @@ extension SettingType<String?> {
     }
 }
 
-extension SettingType<Set<String>> {
+extension SettingType<Set<Principal>> {
     /// The names of users; semicolons stand between them, since the subjects of certificates have commas.
     static var principals: Self {
         .text(
             "principals such as User:alice;User:CN=bob,O=Example",
             read: { text in
-                let items = text.split(separator: ";").map { $0.trimmingBlanks }
-                return items.allSatisfy { $0.hasPrefix("User:") }
-                    ? Set(items.map { String($0.dropFirst(5)) }) : nil
-            }, write: { $0.sorted().map { "User:" + $0 }.joined(separator: ";") })
+                let items = text.fields(separatedBy: ";").map(\.trimmingBlanks).filter {
+                    !$0.isEmpty
+                }
+                let names = items.compactMap { $0.removingBytes(ofPrefix: "User:") }
+                return names.count == items.count ? Set(names.map(Principal.init)) : nil
+            }, write: { $0.sorted().map(\.description).joined(separator: ";") })
     }
 }

@@ -124,13 +124,27 @@ package struct Settings: Sendable {
     package let tokenIssuer = Setting(
         "sasl.oauthbearer.expected.issuer", .words("a name"), default: nil, "any",
         documentation: "The issuer that a token has to name.")
-    package let tokenAudience = Setting(
-        "sasl.oauthbearer.expected.audience", .words("a name"), default: nil,
-        "required with tokens",
-        documentation: "The audience that a token has to name.")
+    package let tokenAudiences = Setting(
+        "sasl.oauthbearer.expected.audience",
+        .text(
+            "names, separated by commas",
+            read: { ValueForm.items(of: $0).filter { !$0.isEmpty } },
+            write: { (names: [String]) in names.joined(separator: ",") }),
+        default: [], "required with tokens",
+        documentation: "The accepted audiences; a token has to name one of them.")
     package let tokenUserClaim = Setting(
         "sasl.oauthbearer.sub.claim.name", .words("a name"), default: nil, "sub",
         documentation: "The claim of a token that holds the user's name.")
+    package let auditLogFile = Setting(
+        "audit.log.file", .words("a file"), default: nil, "none",
+        documentation:
+            "The file for authentication failures, denials and administrative changes, one JSON line each."
+    )
+    package let auditLogMaxBytes = Setting(
+        "audit.log.max.bytes", .bytes(0...Int64.max), default: 100 << 20,
+        documentation:
+            "The size at which the audit log is rotated; nine older files are kept. 0 leaves rotation to another tool."
+    )
 
     // MARK: The console
 

@@ -8,8 +8,11 @@ extension ControllerState {
 
     /// Changes users, access rules and quotas: all of them, or none.
     ///
+    /// - Parameter saltKey: random bytes, which become `AccessImage.saltKey` if there is none yet.
     /// - Throws: what `AccessChange.validate` does; `UNSUPPORTED_VERSION` before the cluster is upgraded.
-    package func alterAccess(_ changes: [AccessChange]) throws(Failure) -> ControllerResult<Void> {
+    package func alterAccess(_ changes: [AccessChange], saltKey: [UInt8]? = nil) throws(Failure)
+        -> ControllerResult<Void>
+    {
         guard image.featureLevel >= MetadataFeatures.access else {
             throw Failure(
                 .unsupportedVersion,
@@ -22,6 +25,12 @@ extension ControllerState {
                 "a call makes \(Self.maxAccessChanges) changes at most; make several")
         }
         for change in changes { try change.validate() }
+        var changes = changes
+        if image.featureLevel < MetadataFeatures.bytewisePrincipals {
+            try refuseEquivalentNames(in: changes)
+        } else if let saltKey, image.access.saltKey == nil, !changes.isEmpty {
+            changes.append(.saltKey(saltKey))
+        }
         var draft = MetadataDraft(image: image, options: options)
         draft.append(changes.map { MetadataRecord.access($0) })
         guard draft.fits else {
@@ -34,5 +43,19 @@ extension ControllerState {
                     + "need fewer rules")
         }
         return draft.result(())
+    }
+
+    /// Refuses a change that, at this metadata level, would be applied to a principal with other bytes (X9).
+    private func refuseEquivalentNames(in changes: [AccessChange]) throws(Failure) {
+        var access = image.access
+        for change in changes {
+            guard access.legacyMeaning(of: change) == nil else {
+                throw Failure(
+                    .unsupportedVersion,
+                    "a name in '\(change)' differs from a stored one only in Unicode normalization; use the stored "
+                        + "spelling, or run `millrace cluster upgrade` to have both")
+            }
+            access.apply(change)
+        }
     }
 }

@@ -67,8 +67,10 @@ package struct Caller: Sendable {
 }
 
 /// A user as access rules name it: `User:alice` in Kafka.
-package struct Principal: Sendable, Hashable, CustomStringConvertible {
-    package var name: String
+///
+/// Principals are compared by their bytes (X9), so use this type as a key, and not `name`.
+package struct Principal: Sendable, Hashable, Comparable, CustomStringConvertible {
+    @Bytewise package var name: String
 
     package init(name: String) {
         self.name = name
@@ -85,4 +87,11 @@ package struct Principal: Sendable, Hashable, CustomStringConvertible {
     }
 
     package var description: String { "User:\(name)" }
+
+    package static func < (left: Principal, right: Principal) -> Bool { left._name < right._name }
+}
+
+extension Set<Principal> {
+    /// Whether the user with exactly this name is in the set.
+    package func contains(_ name: String) -> Bool { contains(Principal(name: name)) }
 }

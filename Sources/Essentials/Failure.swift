@@ -32,6 +32,8 @@ package struct Failure: Error, Sendable, Equatable {
     package var isUnprocessed: Bool
     /// Nothing listens at the address.
     package var isConnectionRefused = false
+    /// Set if an authentication attempt is queued: the server holds the request, and repeats the attempt after this time.
+    package var retryDelayMilliseconds: Int16?
     /// The leader of the partition that this is about, if that is known and was why the call failed.
     package var currentLeader: CurrentLeader?
     /// Because of which records a batch was refused, by their places in it; empty if it was not for single records.

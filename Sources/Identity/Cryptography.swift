@@ -62,29 +62,11 @@ package enum Digest: Sendable {
     }
 }
 
-/// The subject of a certificate in DER, as RFC 2253 writes it: `CN=alice,O=Example`.
-package func subject(ofCertificate bytes: [UInt8]) -> String? {
-    let certificate = bytes.withUnsafeBufferPointer { bytes in
-        var start = bytes.baseAddress
-        return d2i_X509(nil, &start, bytes.count)
-    }
-    let buffer = BIO_new(BIO_s_mem())
-    defer {
-        BIO_free(buffer)
-        X509_free(certificate)
-        ERR_clear_error()
-    }
-    guard certificate != nil, buffer != nil else { return nil }
-    let count = X509_NAME_print_ex(
-        buffer, X509_get_subject_name(certificate), 0, MILLRACE_NAME_FLAGS)
-    guard (1...1024).contains(count) else { return nil }
-    var text = [UInt8](repeating: 0, count: Int(count))
-    return BIO_read(buffer, &text, count) == count ? String(validating: text, as: UTF8.self) : nil
-}
-
 extension [UInt8] {
     /// Bytes from the system's generator, which is fit for keys.
-    static func random(count: Int) -> [UInt8] { (0..<count).map { _ in .random(in: 0...255) } }
+    package static func random(count: Int) -> [UInt8] {
+        (0..<count).map { _ in .random(in: 0...255) }
+    }
 
     /// Compares in a time that does not tell where the bytes differ.
     package func equalsSecret(_ other: [UInt8]) -> Bool {

@@ -27,7 +27,7 @@ package struct PrincipalMapping: Sendable {
             }
             rules.append(
                 Rule(
-                    pattern: String(match.1 ?? ".*"), replacement: String(match.2 ?? "$0"),
+                    pattern: String(match.1 ?? "(?s).*"), replacement: String(match.2 ?? "$0"),
                     letterCase: String(match.3 ?? "")))
             rest = rest[match.range.upperBound...]
         }
@@ -36,16 +36,38 @@ package struct PrincipalMapping: Sendable {
     /// The user by the first rule that matches the whole subject; `nil` if none does.
     package func user(of subject: String) -> Principal? {
         for rule in rules {
-            guard let match = try? Regex(rule.pattern).wholeMatch(in: subject) else { continue }
+            // As in Java, `(?i)k` must not match the Kelvin sign (X9).
+            if rule.pattern.contains(#/\(\?[a-z]*i/#), subject.unicodeScalars.contains("\u{212a}") {
+                continue
+            }
+            // Java's semantics: by default a Swift pattern also matches canonically equivalent text.
+            let pattern = try? Regex(rule.pattern).matchingSemantics(.unicodeScalar)
+                .asciiOnlyCharacterClasses()
+            guard let match = try? pattern?.wholeMatch(in: subject) else { continue }
             var name = rule.replacement.replacing(#/\$([0-9])|\\(.)/#) { part -> Substring in
                 guard let group = part.1.flatMap({ Int($0) }) else { return part.2 ?? "" }
                 return group < match.output.count ? match.output[group].substring ?? "" : ""
             }
-            if rule.letterCase == "L" { name = name.lowercased() }
-            if rule.letterCase == "U" { name = name.uppercased() }
+            if rule.letterCase == "L" { name = Self.changingCase(of: name, by: \.lowercaseMapping) }
+            if rule.letterCase == "U" { name = Self.changingCase(of: name, by: \.uppercaseMapping) }
             let user = Principal(name: name)
             return user.isOrdinary ? user : nil
         }
         return nil
+    }
+
+    /// Changes the case of all letters but those that would turn into a different letter, and the name into another user's.
+    ///
+    /// Those are the Ohm, Kelvin and Angstrom signs, and letters such as `ſ` and `ı` whose other case is ASCII (X9).
+    private static func changingCase(
+        of name: String, by mapping: (Unicode.Scalar.Properties) -> String
+    ) -> String {
+        name.unicodeScalars.map { scalar in
+            let mapped = mapping(scalar.properties)
+            let isKept =
+                (0x2126...0x212b).contains(scalar.value)
+                || !scalar.isASCII && mapped.unicodeScalars.allSatisfy(\.isASCII)
+            return isKept ? String(scalar) : mapped
+        }.joined()
     }
 }

@@ -1,6 +1,5 @@
 package import Access
 package import Essentials
-internal import HashTreeCollections
 
 /// The server's side of SCRAM between the client's first message and its last (RFC 5802, RFC 7677).
 package struct ScramChallenge: Sendable {
@@ -15,38 +14,44 @@ package struct ScramChallenge: Sendable {
     private let clientNonce: String
     private let nonce: String
 
-    /// - Parameter serverNonce: random unless given.
+    /// - Parameters:
+    ///   - saltKey: see `ScramCredential.madeUp`.
+    ///   - serverNonce: random unless given.
     /// - Throws: `SASL_AUTHENTICATION_FAILED` for a message that is not the first of SCRAM.
     package init(
-        _ mechanism: ScramMechanism, first text: String, in image: AccessImage,
+        _ mechanism: ScramMechanism, first text: String, in image: AccessImage, saltKey: [UInt8],
         serverNonce: String? = nil
     ) throws(Failure) {
-        let fields = text.split(separator: ",", omittingEmptySubsequences: false)
-        guard fields.count >= 4, fields[0] == "n" || fields[0] == "y", fields[2].hasPrefix("n="),
-            fields[3].hasPrefix("r="),
-            fields[1].isEmpty || fields[1] == "a=" + fields[2].dropFirst(2)
+        let fields = text.fields(separatedBy: ",")
+        guard fields.count >= 4, ["n", "y"].contains(where: fields[0].hasSameBytes),
+            let name = fields[2].removingBytes(ofPrefix: "n="),
+            let clientNonce = fields[3].removingBytes(ofPrefix: "r="),
+            fields[1].isEmpty || fields[1].hasSameBytes(as: "a=" + name)
         else {
             throw Failure(
                 .saslAuthenticationFailed,
                 "this is not the first message of SCRAM without channel binding")
         }
         self.mechanism = mechanism
-        user = String(fields[2].dropFirst(2)).replacing("=2C", with: ",").replacing(
-            "=3D", with: "=")
-        credential = image.credentials[user]?[mechanism] ?? .madeUp(for: user, mechanism)
+        let unescaped = Array(name.utf8).replacing("=2C".utf8, with: ",".utf8)
+            .replacing("=3D".utf8, with: "=".utf8)
+        user = String(decoding: unescaped, as: UTF8.self)
+        // Computed for known users too, so that the response takes the same time.
+        let madeUp = ScramCredential.madeUp(for: user, mechanism, in: image, saltKey: saltKey)
+        credential = image.credentials[user]?[mechanism] ?? madeUp
         header = "\(fields[0]),\(fields[1]),"
         firstMessage = fields[2...].joined(separator: ",")
-        clientNonce = String(fields[3].dropFirst(2))
+        self.clientNonce = clientNonce
         nonce = clientNonce + (serverNonce ?? [UInt8].random(count: 18).base64)
         message = "r=\(nonce),s=\(credential.salt.base64),i=\(credential.iterations)"
     }
 
     /// The server's last message if the client's proves that it knows the password; else `nil`.
     package func answer(to text: String) -> String? {
-        let fields = text.split(separator: ",", omittingEmptySubsequences: false)
-        guard fields.count >= 3, fields[0] == "c=" + Array(header.utf8).base64,
+        let fields = text.fields(separatedBy: ",")
+        guard fields.count >= 3, fields[0].hasSameBytes(as: "c=" + Array(header.utf8).base64),
             // librdkafka before 2.6.1 sends its own part twice.
-            fields[1] == "r=\(nonce)" || fields[1] == "r=\(clientNonce)\(nonce)",
+            ["r=\(nonce)", "r=\(clientNonce)\(nonce)"].contains(where: fields[1].hasSameBytes),
             let last = fields.last, last.hasPrefix("p="),
             let proof = [UInt8](base64: last.dropFirst(2)), proof.count == mechanism.hashBytes
         else { return nil }
@@ -88,12 +93,35 @@ extension ScramCredential {
             serverKey: digest.hmac("Server Key", key: saltedPassword))
     }
 
-    /// One that looks real and that no password fits.
-    package static func madeUp(for user: String, _ mechanism: ScramMechanism) -> ScramCredential {
-        ScramCredential(
-            mechanism, saltedPassword: processKey,
-            salt: Array(mechanism.digest.hmac("salt " + user, key: processKey).prefix(saltBytes)),
-            iterations: allowedIterations.lowerBound)
+    /// A credential that no password fits, with the shape of one of the real ones in `image`.
+    ///
+    /// Its salt and iteration count are the same on all nodes and after a restart, and can't be computed without the key.
+    /// - Parameter saltKey: a secret of all nodes, which is used while the image has none.
+    package static func madeUp(
+        for user: String, _ mechanism: ScramMechanism, in image: AccessImage, saltKey: [UInt8]
+    ) -> ScramCredential {
+        let digest = mechanism.digest
+        let key = digest.hmac(user, key: image.saltKey ?? saltKey)
+        let seed = digest.hmac("shape", key: key).prefix(8).reduce(0 as UInt64) {
+            $0 << 8 | UInt64($1)
+        }
+        // Rendezvous hashing: a new shape takes over some names, and the others keep theirs.
+        func rank(_ shape: Shape) -> UInt64 {
+            let number = shape.iterations << 16 | shape.saltBytes << 1 | (shape.isSaltText ? 1 : 0)
+            var generator = SeededGenerator(seed: seed ^ UInt64(truncatingIfNeeded: number))
+            return generator.next()
+        }
+        let shape = image.credentialShapes.keys.filter { $0.mechanism == mechanism }
+            .max { rank($0) < rank($1) }
+        let count = shape?.saltBytes ?? saltBytes
+        var salt = (0...count / mechanism.hashBytes).flatMap { digest.hmac("salt \($0)", key: key) }
+        if shape?.isSaltText == true {
+            salt = salt.map { textSaltCharacters[Int($0) % textSaltCharacters.count] }
+        }
+        return ScramCredential(
+            mechanism, saltedPassword: digest.hmac(user, key: processKey),
+            salt: Array(salt.prefix(count)),
+            iterations: shape?.iterations ?? allowedIterations.lowerBound)
     }
 
     /// Whether this was made of the password; it takes a millisecond or more.

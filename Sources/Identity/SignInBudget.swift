@@ -2,30 +2,100 @@ package import Essentials
 
 /// Bounds what attempts to sign in may cost a node, and how fast a password can be guessed.
 ///
-/// Each failure takes a share of time from a budget. Up to `credit` may be taken in advance.
+/// Each failure takes a share of time from a budget. Up to `credit` may be taken in advance. While a budget is used up,
+/// connections queue for it in the order of their arrival, and a success takes nothing from it. So a client with a wrong
+/// password delays others at its address by one turn, and does not lock them out (X10). An attempt waits *before* it is
+/// checked: otherwise the lack of a quick response would tell an attacker that a guess is wrong.
 package struct SignInBudget: Sendable {
     /// Whose time is counted.
-    package enum Payer: Hashable, Sendable {
+    private enum Payer: Hashable, Sendable {
         case everybody
         case host(String)
-        case user(String, host: String)
+        case user(Principal, host: String)
+    }
+
+    private struct Waiter {
+        var payer: Payer
+        var host: String
+        var connection: ObjectIdentifier
+        var since: MonotonicTime
+        /// When it was told to ask again.
+        var due: MonotonicTime
     }
 
     private static let credit = Duration.seconds(10)
     private static let maxPayers = 10_000
+    private static let maxWaiters = 256
+    private static let maxWaitersOfHost = 64
+    private static let maxWait = Duration.seconds(10)
+    /// The time between the turns of two waiters, if the first one succeeds.
+    private static let spacing = Duration.milliseconds(10)
+    /// A waiter that is this late has closed its connection.
+    private static let grace = Duration.milliseconds(250)
 
     private var usedUntil: [Payer: MonotonicTime] = [:]
+    /// In the order of their arrival.
+    private var waiters: [Waiter] = []
 
     package init() {}
 
-    package func allows(_ payer: Payer, now: MonotonicTime) -> Bool {
-        (usedUntil[payer] ?? now) - now < Self.credit
+    /// Admits a guess at a user's password.
+    ///
+    /// - Throws: `THROTTLING_QUOTA_EXCEEDED`. If it has `retryDelayMilliseconds`, the connection holds a place in the queue
+    ///   and has to ask again after that time; if not, the queue is too long.
+    package mutating func admitGuess(
+        at user: Principal, by caller: Caller, now: MonotonicTime
+    ) throws(Failure) {
+        let payer = Payer.user(user, host: caller.host)
+        try admit(caller, to: payer, after: debt(of: payer, now: now), now: now)
     }
 
-    /// Whether a password or a signature may be checked; a host that has not failed lately does not suffer for others.
-    package func allowsCheck(from host: String, now: MonotonicTime) -> Bool {
-        guard let end = usedUntil[.host(host)], now - end < Self.credit else { return true }
-        return allows(.host(host), now: now) && allows(.everybody, now: now)
+    /// Admits the costly check of a password or a signature; a host that has not failed lately does not wait for others.
+    ///
+    /// - Throws: as `admitGuess` does.
+    package mutating func admitCheck(of caller: Caller, now: MonotonicTime) throws(Failure) {
+        let payer = Payer.host(caller.host)
+        let hasFailed = usedUntil[payer].map { now - $0 < Self.credit } ?? false
+        let wait = max(debt(of: payer, now: now), debt(of: .everybody, now: now))
+        try admit(caller, to: payer, after: hasFailed ? wait : .zero, now: now)
+    }
+
+    /// How long it takes until the payer is within its credit again.
+    private func debt(of payer: Payer, now: MonotonicTime) -> Duration {
+        max(.zero, (usedUntil[payer] ?? now) - now - Self.credit)
+    }
+
+    private mutating func admit(
+        _ caller: Caller, to payer: Payer, after debt: Duration, now: MonotonicTime
+    ) throws(Failure) {
+        waiters.removeAll { now - $0.due > Self.grace }
+        let index = waiters.firstIndex { $0.connection == caller.connection && $0.payer == payer }
+        let ahead = waiters[..<(index ?? waiters.count)].count { $0.payer == payer }
+        let isTurn = ahead == 0 && debt == .zero
+        let delay = min(debt, .seconds(1)) + Self.spacing * ahead + .milliseconds(1)
+        var failure = Failure(
+            status: .resourceExhausted, code: .throttlingQuotaExceeded,
+            "too many authentication attempts from this address have failed; check the password or token, and "
+                + "try again in a moment", isUnprocessed: true)
+        if let index, !isTurn, now - waiters[index].since < Self.maxWait {
+            waiters[index].due = now + delay
+        } else if let index {
+            waiters.remove(at: index)
+            if isTurn { return }
+            throw failure
+        } else {
+            if isTurn { return }
+            let host = caller.host
+            guard waiters.count < Self.maxWaiters,
+                waiters.count(where: { $0.host == host }) < Self.maxWaitersOfHost
+            else { throw failure }
+            waiters.append(
+                Waiter(
+                    payer: payer, host: host, connection: caller.connection, since: now,
+                    due: now + delay))
+        }
+        failure.retryDelayMilliseconds = Int16(clamping: delay.milliseconds)
+        throw failure
     }
 
     /// A check has failed, which took `time`: a tenth of a core may go to such checks, and a fiftieth to one host's.
@@ -39,7 +109,7 @@ package struct SignInBudget: Sendable {
     }
 
     /// A password was wrong: after twenty of them, two a second may be tried.
-    package mutating func guessed(user: String, host: String, now: MonotonicTime) {
+    package mutating func guessed(user: Principal, host: String, now: MonotonicTime) {
         charge(.milliseconds(500), to: .user(user, host: host), now: now)
     }
 

@@ -55,7 +55,7 @@ package struct SigningKeys: Equatable, Sendable {
             algorithm.hasPrefix("ES")
             ? DER.integers(Array(signature[..<half]), Array(signature[half...])) : signature
         return keys.contains { key in
-            (id.isEmpty || key.id == id) && key.algorithms.contains(algorithm)
+            (id.isEmpty || key.id.hasSameBytes(as: id)) && key.algorithms.contains(algorithm)
                 && digest.verifies(encoded, of: message, publicKey: key.encoded)
         }
     }
@@ -65,13 +65,38 @@ package struct SigningKeys: Equatable, Sendable {
 struct JSONObject {
     let fields: [String: Google_Protobuf_Value]
 
-    subscript(name: String) -> Google_Protobuf_Value { fields[name] ?? Google_Protobuf_Value() }
+    /// The field whose name has exactly these bytes.
+    subscript(name: String) -> Google_Protobuf_Value {
+        guard let index = fields.index(forKey: name), fields[index].key.hasSameBytes(as: name)
+        else { return Google_Protobuf_Value() }
+        return fields[index].value
+    }
 }
 
 extension JSONObject {
+    /// Fails also for an object with two fields of the same name, or of canonically equivalent names, which would be merged.
     init?(_ bytes: [UInt8]) {
-        guard let object = try? Google_Protobuf_Struct(jsonUTF8Bytes: bytes) else { return nil }
+        guard let object = try? Google_Protobuf_Struct(jsonUTF8Bytes: bytes),
+            object.fields.count == Self.fieldCount(of: bytes)
+        else { return nil }
         fields = object.fields
+    }
+
+    /// Counts the colons of a valid JSON object that are outside strings and nested objects.
+    private static func fieldCount(of bytes: [UInt8]) -> Int {
+        var (count, depth, isInString, isEscaped) = (0, 0, false, false)
+        for byte in bytes {
+            switch Unicode.Scalar(byte) {
+            case _ where isEscaped: isEscaped = false
+            case "\\": isEscaped = true
+            case "\"": isInString.toggle()
+            case "{" where !isInString: depth += 1
+            case "}" where !isInString: depth -= 1
+            case ":" where !isInString && depth == 1: count += 1
+            default: break
+            }
+        }
+        return count
     }
 }
 

@@ -17,7 +17,7 @@ package enum MetadataFeatures {
     ///   access rules and quotas, transactions and share groups.
     /// - 6: eligible leader replicas whose brokers have started without proof of a clean stop.
     /// - 7: partitions that are pinned to the replicas that an operator has chosen, and the state of share groups
-    ///   in pages.
+    ///   in pages; principals that differ only in Unicode normalization, and the salt key for unknown users.
     package static let supported: ClosedRange<Int32> = 1...7
 
     /// From this level on registrations say which levels their broker supports.
@@ -44,6 +44,8 @@ package enum MetadataFeatures {
     package static let listeners: Int32 = 5
     /// From this level on there are users, access rules and quotas.
     package static let access: Int32 = 5
+    /// From this level on changes of access compare principals by their bytes, and the metadata hold a salt key.
+    package static let bytewisePrincipals: Int32 = 7
     /// From this level on every broker can coordinate transactions, and take part in them.
     package static let transactions: Int32 = 5
     /// From this level on every broker can coordinate share groups.

@@ -71,7 +71,9 @@ extension MetadataImage {
             if configs[change.resource]?.isEmpty == true { configs[change.resource] = nil }
             notes?.changedConfigs.insert(change.resource)
         case .access(let change):
-            access.apply(change)
+            let isLegacy = featureLevel < MetadataFeatures.bytewisePrincipals
+            let legacy = isLegacy ? access.legacyMeaning(of: change) : nil
+            access.apply(legacy ?? change)
         case .producerIDs(_, _, let next):
             nextProducerID = max(nextProducerID, next)
         case .deletedTopics(let first, let ids):

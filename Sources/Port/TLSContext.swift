@@ -1,8 +1,8 @@
 package import Essentials
 internal import FoundationEssentials
+package import Logging
 package import NIOCore
 internal import NIOSSL
-internal import NIOTLS
 internal import Synchronization
 
 /// One end's side of TLS, made of PEM files that may be replaced while it is in use.
@@ -26,7 +26,12 @@ package final class TLSContext: Sendable {
         package var time: Int64
     }
 
+    private static let logInterval = Duration.seconds(10)
+
     private let role: Role
+    private let logger: Logger?
+    /// When a failed handshake with each server was last logged.
+    private let logged = Mutex<[String: MonotonicTime]>([:])
     private let paths: [String?]
     // A lock, because connections begin on all event loops; taken once for each.
     private let loaded: Mutex<Loaded>
@@ -34,13 +39,16 @@ package final class TLSContext: Sendable {
     /// - Parameters:
     ///   - authorities: whose certificates the other end may have; `nil` for those that the system trusts.
     ///   - certificate: this end's own, followed by those of intermediate authorities.
+    ///   - logger: is warned of a client's failed handshakes, once in ten seconds for each server.
     /// - Throws: `INVALID_CONFIG` if the files can't be read or do not fit together.
     package init(
-        _ role: Role, authorities: String?, certificate: String? = nil, key: String? = nil
+        _ role: Role, authorities: String?, certificate: String? = nil, key: String? = nil,
+        logger: Logger? = nil
     ) throws(Failure) {
         let paths = [authorities, certificate, key]
         loaded = Mutex(try Self.load(try Self.read(paths), from: paths, as: role))
         self.role = role
+        self.logger = logger
         self.paths = paths
     }
 
@@ -63,24 +71,42 @@ package final class TLSContext: Sendable {
     ///
     /// - Parameters:
     ///   - host: the name or address that a client has connected to, which the server's certificate has to have.
-    ///   - completion: gets the end of the handshake, before any data: the other end's verified certificate in DER, if
-    ///     it has one.
+    ///   - completion: gets the end of the handshake, before any data: the subject of the other end's verified
+    ///     certificate, if it has one. A client must send nothing before that, and close the channel after a failure.
     package func secure(
         _ channel: any Channel, host: String = "",
-        completion: @escaping (Result<[UInt8]?, any Error>) -> Void
+        completion: @escaping (Result<String?, HandshakeFailure>) -> Void
     ) throws {
         let context = loaded.withLock { $0.context }
-        let handler: NIOSSLHandler
+        let watch: HandshakeWatch
         switch role {
-        case .server: handler = NIOSSLServerHandler(context: context)
+        case .server:
+            watch = HandshakeWatch(NIOSSLServerHandler(context: context), completion)
         case .client:
-            // An address can't be sent as a server's name; the certificate is compared with the socket's then.
+            // Server name indication takes neither an address nor a final dot (RFC 6066).
             let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-            handler = try NIOSSLClientHandler(
-                context: context, serverHostname: isAddress ? nil : host)
+            let name = isAddress ? nil : String(host.dropLast(host.hasSuffix(".") ? 1 : 0))
+            watch = HandshakeWatch(
+                try NIOSSLClientHandler(context: context, serverHostname: name), completion)
+            watch.host = host
+            let server = "\(host):\(channel.remoteAddress?.port ?? 0)"
+            watch.onFailure = { self.log($0, with: server) }
         }
-        try channel.pipeline.syncOperations.addHandlers(
-            handler, HandshakeWatch(handler, completion))
+        try channel.pipeline.syncOperations.addHandlers(watch.tls, watch)
+    }
+
+    private func log(_ failure: HandshakeFailure, with server: String) {
+        guard let logger else { return }
+        let now = SystemClock.now
+        let isDue = logged.withLock { logged in
+            logged = logged.filter { now - $0.value < Self.logInterval }
+            guard logged[server] == nil else { return false }
+            logged[server] = now
+            return true
+        }
+        guard isDue else { return }
+        logger.warning(
+            "TLS handshake failed", metadata: ["peer": "\(server)", "reason": "\(failure)"])
     }
 
     private static func read(_ paths: [String?]) throws(Failure) -> [[UInt8]?] {
@@ -126,6 +152,8 @@ package final class TLSContext: Sendable {
         case .client(let name):
             configuration.applicationProtocols = [name]
             configuration.trustRoots = authorities.map { .certificates($0) } ?? .default
+            // `HandshakeWatch` checks the name: NIOSSL would also accept a certificate for the address that it resolves to.
+            configuration.certificateVerification = .noHostnameVerification
         case .server(let asks, let requires):
             configuration.applicationProtocols = ["h2", "http/1.1"]
             configuration.trustRoots = .certificates(authorities ?? [])
@@ -145,56 +173,5 @@ package final class TLSContext: Sendable {
             throw Failure(
                 .invalidConfig, "\(paths[2] ?? "") is not the key of \(paths[1] ?? ""): \(error)")
         }
-    }
-}
-
-/// Tells once how a handshake has ended.
-private final class HandshakeWatch: ChannelInboundHandler {
-    typealias InboundIn = NIOAny
-
-    private let tls: NIOSSLHandler
-    private var completion: ((Result<[UInt8]?, any Error>) -> Void)?
-
-    init(_ tls: NIOSSLHandler, _ completion: @escaping (Result<[UInt8]?, any Error>) -> Void) {
-        self.tls = tls
-        self.completion = completion
-    }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .handshakeCompleted? = event as? TLSUserEvent {
-            completion.take()?(Result { try tls.peerCertificate?.toDERBytes() })
-        }
-        context.fireUserInboundEventTriggered(event)
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        completion.take()?(.failure(error))
-        // A process that dies closes its socket without a farewell. That has to look like the end of the peer, by
-        // which a member leaves its group at once, and not like a failure of the network.
-        if case .uncleanShutdown? = error as? NIOSSLError { return }
-        context.fireErrorCaught(error)
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) {
-        completion.take()?(.failure(ChannelError.eof))
-    }
-}
-
-/// Why a client's handshake has failed, in words that say what to check.
-package struct HandshakeFailure: Error, CustomStringConvertible {
-    package let description: String
-
-    package init(_ error: any Error) {
-        let text = "\(error)"
-        description =
-            if text.contains("CERTIFICATE_VERIFY_FAILED") {
-                "its certificate has expired, or is not signed by an authority that is trusted here (--ca, ssl.ca.location)"
-            } else if error as? NIOSSLExtraError == .failedToValidateHostname {
-                "its certificate is for another name or address"
-            } else if text.contains("HANDSHAKE_FAILURE") {
-                "it refuses TLS; is this a plain listener, or does it want a client's certificate?"
-            } else {
-                "the TLS handshake has failed: \(text)"
-            }
     }
 }

@@ -4,22 +4,30 @@ package import NIOCore
 /// Unwraps TLS, inside which a client may speak any protocol of the port.
 package struct TLSDoor: Door {
     private let context: TLSContext
-    private let identify: @Sendable (Caller, _ certificate: [UInt8]) -> Caller
+    private let identify: @Sendable (Caller, _ subject: String) -> Caller
+    private let onFailure: @Sendable (Caller, HandshakeFailure) -> Void
 
-    /// - Parameter identify: tells who the client with a verified certificate is, which is given in DER.
+    /// - Parameters:
+    ///   - identify: tells who the client with a verified certificate is, by its subject.
+    ///   - onFailure: is told of each handshake that fails.
     package init(
-        _ context: TLSContext, identify: @escaping @Sendable (Caller, [UInt8]) -> Caller
+        _ context: TLSContext, identify: @escaping @Sendable (Caller, String) -> Caller,
+        onFailure: @escaping @Sendable (Caller, HandshakeFailure) -> Void
     ) {
         self.context = context
         self.identify = identify
+        self.onFailure = onFailure
     }
 
     package func recognizes(_ start: ByteBufferView) -> Recognition { .clientHello(start) }
 
     package func admit(_ connection: PortConnection) throws -> Admission {
         try context.secure(connection.channel) { handshake in
-            guard case .success(let certificate?) = handshake else { return }
-            connection.caller = identify(connection.caller, certificate)
+            switch handshake {
+            case .success(let subject?): connection.caller = identify(connection.caller, subject)
+            case .success(nil): break
+            case .failure(let failure): onFailure(connection.caller, failure)
+            }
         }
         try connection.channel.pipeline.syncOperations.addHandler(TLSWriteSplitter())
         // NIOSSL keeps a buffer that is as large as the largest read.

@@ -299,7 +299,7 @@ final class ClientTransport: @unchecked Sendable {
     /// Calls wait for the end of the handshake, so that they hear why it has failed, and that nothing was sent.
     private func secure(_ channel: any Channel) {
         guard let tls = credentials.tls?() else { return connected(channel) }
-        let handshake = eventLoop.makePromise(of: [UInt8]?.self)
+        let handshake = eventLoop.makePromise(of: String?.self)
         let timeout = TimeAmount(limits.connectTimeout)
         let timer = eventLoop.scheduleTask(in: timeout) {
             handshake.fail(ChannelError.connectTimeout(timeout))
@@ -313,7 +313,7 @@ final class ClientTransport: @unchecked Sendable {
             }
         }
         do {
-            try tls.secure(channel, host: host) { handshake.completeWith($0) }
+            try tls.secure(channel, host: host) { handshake.completeWith($0.mapError { $0 }) }
         } catch {
             handshake.fail(error)
         }

@@ -16,7 +16,7 @@ extension ServerCall {
                 caller = try connection.identify(head)
                 try connection.callers?.admit(caller, to: path)
             } catch {
-                fail(error)
+                failOrDefer(error, head)
             }
         }
     }
@@ -106,6 +106,7 @@ extension ServerCall {
     }
 
     func received(_ bytes: UnsafeRawBufferPointer) {
+        if deferred != nil, keepWhileDeferred(bytes) { return }
         // The stream's window is returned at once: the limit on a message's size bounds what one stream can
         // make the server hold.
         stream.consume(bytes.count)
@@ -177,6 +178,7 @@ extension ServerCall {
     }
 
     func receivedEnd() {
+        if let deferred { return deferred.isComplete = true }
         if phase == .open, isDialogue {
             let onCancel = onCancel
             finish()

@@ -49,12 +49,16 @@ package final class ServerCall: @unchecked Sendable {
     package var throttleNote: String?
     /// Whether the call ended because its credential or a permission was revoked; to be read in `onCancel`.
     package internal(set) var wasRevoked = false
+    /// Called once with the response of a unary call, or its failure; with `nil` if the caller is gone before either.
+    package var onOutcome: ((Result<[ByteBuffer], Failure>?) -> Void)?
 
     let stream: any CallStream
     let connection: ServerConnection
     let route: Route?
     var deadlineIndex = -1
     var phase = Phase.receiving
+    /// Set while the call waits for its turn to authenticate.
+    var deferred: Deferred?
     var assembler = MessageFraming.Assembler()
     var hasMessage = false
     /// Silence of the peer that ends the connection while this call is open.
@@ -117,6 +121,7 @@ package final class ServerCall: @unchecked Sendable {
     package func respond(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share? = nil) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed, !endIfRevoked(isResponding: true) else { return }
+        onOutcome.take()?(.success(pieces))
         if isGRPC {
             sendMessage(pieces, holding: owner)
             finishWell()
@@ -182,6 +187,7 @@ package final class ServerCall: @unchecked Sendable {
     func fail(_ error: Failure, httpStatus: Int) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed else { return }
+        onOutcome.take()?(.failure(error))
         var error = error
         if let locateLeader { error.currentLeader = error.currentLeader.flatMap(locateLeader) }
         connection.meter.failed(route?.number ?? 0, error.code?.name ?? error.status.name)
@@ -306,6 +312,7 @@ package final class ServerCall: @unchecked Sendable {
         onMessage = nil
         onSend = nil
         locateLeader = nil
+        onOutcome.take()?(nil)
         resumption?.cancel()
         connection.closed(self)
         releaseRequest()

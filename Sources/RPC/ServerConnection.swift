@@ -25,6 +25,8 @@ final class ServerConnection: @unchecked Sendable {
     let callers: (any CallerCheck)?
     /// The last `authorization` header that was good, and whom it has proved.
     private var signedIn: (header: String, caller: Caller)?
+    /// What the calls that wait for their turn to authenticate hold.
+    var deferredBytes = 0
     /// When the last of the calls begins that wait for a quota and keep their order.
     var lastHeldStart: NIODeadline?
     var isRevocationCheckScheduled = false
@@ -93,7 +95,9 @@ final class ServerConnection: @unchecked Sendable {
     func identify(_ head: RequestHead) throws(Failure) -> Caller {
         var caller = caller
         if let callers, let header = head.authorization {
-            if let signedIn, signedIn.header == header, callers.isCurrent(signedIn.caller) {
+            if let signedIn, signedIn.header.hasSameBytes(as: header),
+                callers.isCurrent(signedIn.caller)
+            {
                 caller = signedIn.caller
             } else {
                 caller = try callers.identify(caller, authorization: header)

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct AccessPolicyTests {
     private var image = AccessImage()
-    private var policy = AccessPolicy(superUsers: ["root"])
+    private var policy = AccessPolicy(superUsers: [Principal(name: "root")])
 
     private mutating func add(
         _ principal: String, _ operation: AccessOperation, _ topic: String, isPrefix: Bool = false,
@@ -63,6 +63,33 @@ import Testing
         #expect(!may("a", .read, "\u{212a}YC-files") && may("a", .read, "KY"))
         #expect(!may("a", .read, "cafe\u{301}-bills"))
         #expect(!may("b", .read, "cafe\u{301}s") && may("b", .read, "cafes"))
+    }
+
+    @Test mutating func principalsAreComparedByTheirBytes() {
+        let kelvin = "\u{212a}ate"
+        policy = AccessPolicy(superUsers: [Principal(name: "Kate")])
+        #expect(may("Kate", .read, "t") && !may(kelvin, .read, "t"))
+        policy = AccessPolicy()
+        add("User:Kate", .write, "t")
+        add("Role:Kate", .read, "t")
+        image.apply(.roles(user: "Kate", ["Kate"]))
+        image.apply(.roles(user: "bob", [kelvin]))
+        #expect(may("Kate", .write, "t") && may("Kate", .read, "t") && !may("bob", .read, "t"))
+        #expect(!may(kelvin, .write, "t") && !may(kelvin, .read, "t"))
+        #expect(!image.rules.letsWrite(["User:" + kelvin]))
+        add("User:" + kelvin, .write, "t")
+        #expect(may(kelvin, .write, "t") && image.rules.count == 3)
+    }
+
+    @Test mutating func aQuotaHoldsForOneSpellingOfAUser() {
+        image.apply(.quota(QuotaKey(.produce, user: "Kate"), perSecond: 1))
+        var ledger = UsageLedger()
+        let clients = ["Kate", "\u{212a}ate"].map { ClientName(user: $0, id: "") }
+        for client in clients { ledger.charge(9, .produce, to: client, in: image, now: .zero) }
+        let throttled = clients.map {
+            ledger.throttle(.produce, of: $0, in: image, now: .zero) != nil
+        }
+        #expect(throttled == [true, false] && ledger.totals.count == 2)
     }
 
     private func hides(_ user: String, under prefix: String, but unwanted: String = "") -> Bool {

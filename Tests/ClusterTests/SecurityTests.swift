@@ -11,6 +11,7 @@ extension ClusterTests {
             "rules_decide_and_denials_explain", "quotas_slow_and_say_whose_they_are",
             "new_certificates_and_restarts_cost_no_record", "denials_can_be_logged_only",
             "what_waits_ends_with_its_access",
+            "identities_are_exact_and_failures_are_audited",
         ])
         func scenario(_ name: String) async throws {
             let directory = try Cluster.temporaryDirectory()

@@ -29,6 +29,57 @@ import Testing
             try MetadataImage(snapshot: records, endOffset: 1, epoch: 1).access.changes == changes)
     }
 
+    /// Gives a user an ACL, a password, a role and a quota, or takes them away.
+    private func everything(of user: String, exists: Bool = true) -> [AccessChange] {
+        let credential = ScramCredential(
+            salt: [1], iterations: 4096, storedKey: Self.key, serverKey: Self.key)
+        return [
+            .rule(AccessRule("User:" + user, .read, .init(.topic("t"))), exists: exists),
+            .credential(user: user, .sha256, exists ? credential : nil),
+            .roles(user: user, exists ? ["r"] : []),
+            .quota(QuotaKey(.fetch, user: user), perSecond: exists ? 5 : nil),
+        ]
+    }
+
+    @Test func oldRecordsThatDeleteAUserByAnotherSpellingStillDeleteIt() throws {
+        let history = everything(of: "Kate") + everything(of: "\u{212a}ate", exists: false)
+        for (level, count) in [(6, 0), (7, 4)] {
+            let records =
+                [
+                    MetadataRecord.featureLevel(
+                        name: MetadataFeatures.metadataVersion, level: Int32(level))
+                ]
+                + history.map { MetadataRecord.access($0) }
+            #expect(
+                try MetadataImage(snapshot: records, endOffset: 1, epoch: 1).access.count == count)
+        }
+    }
+
+    @Test func twoSpellingsOfANameNeedTheNewLevel() throws {
+        var cluster = TestCluster()
+        try cluster.raiseLevel(to: 6)
+        cluster.commit(try cluster.state.alterAccess(everything(of: "Kate"), saltKey: [1]))
+        for change in everything(of: "\u{212a}ate") {
+            #expect(refusal { _ = try cluster.state.alterAccess([change]) } == .unsupportedVersion)
+        }
+        #expect(cluster.image.access.saltKey == nil)
+        try cluster.raiseLevel(to: MetadataFeatures.bytewisePrincipals)
+        cluster.commit(try cluster.state.alterAccess(everything(of: "\u{212a}ate")))
+        #expect(cluster.image.access.count == 8)
+    }
+
+    @Test func theSaltKeyIsSetOnceAndOnlyByTheController() throws {
+        var cluster = TestCluster()
+        try cluster.raiseLevel(to: MetadataFeatures.bytewisePrincipals)
+        cluster.commit(try cluster.state.alterAccess(changes, saltKey: [1]))
+        cluster.commit(try cluster.state.alterAccess(changes, saltKey: [2]))
+        #expect(refusal { _ = try cluster.state.alterAccess([.saltKey([3])]) } == .invalidRequest)
+        let records = try Array(cluster.image.snapshotRecords()).map {
+            try MetadataRecord(decoding: $0.encoded())
+        }
+        #expect(try MetadataImage(snapshot: records, endOffset: 1, epoch: 1).access.saltKey == [1])
+    }
+
     @Test func oneBadChangeRefusesAll() throws {
         var cluster = TestCluster()
         try cluster.raiseLevel(to: MetadataFeatures.access)

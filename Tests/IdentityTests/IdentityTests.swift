@@ -1,7 +1,8 @@
 import Access
 import Essentials
-import Identity
 import Testing
+
+@testable import Identity
 
 @Suite struct ScramTests {
     // The dialogue of RFC 7677, section 3.
@@ -18,7 +19,7 @@ import Testing
             .credential(
                 user: "user", .sha256, ScramCredential(.sha256, password: password, salt: salt)))
         return try ScramChallenge(
-            .sha256, first: first, in: image,
+            .sha256, first: first, in: image, saltKey: [1],
             serverNonce: isReplayed ? nil : String(nonce.dropFirst(20)))
     }
 
@@ -44,9 +45,47 @@ import Testing
         }
     }
 
-    @Test func anUnknownUserAlwaysGetsTheSameSalt() throws {
-        #expect(
-            try challenge(first: "n,,n=x,r=1").message == challenge(first: "n,,n=x,r=1").message)
+    @Test func anUnknownUsersSaltFollowsFromTheClustersKeyAndTheName() {
+        var image = AccessImage()
+        func salt(_ user: String = "Kim", nodeKey: UInt8) -> [UInt8] {
+            ScramCredential.madeUp(for: user, .sha256, in: image, saltKey: [nodeKey]).salt
+        }
+        #expect(salt(nodeKey: 1) == salt(nodeKey: 1) && salt(nodeKey: 1) != salt(nodeKey: 2))
+        image.apply(.saltKey([7]))
+        let stored = salt(nodeKey: 1)
+        image.apply(.credential(user: "a", .sha256, ScramCredential(.sha256, password: "p")))
+        #expect(salt(nodeKey: 2) == stored && salt("\u{212a}im", nodeKey: 2) != stored)
+        // Another process, on any machine, derives the same bytes.
+        #expect(stored.base64 == "2b7qdLShutxr5WdS84cdZtajRPNZvEVd")
+    }
+
+    @Test func unknownUsersLookLikeTheKnownOnes() {
+        var image = AccessImage()
+        let salts = [Array("a1b2c3d4e5f6g7h8i9j0k1l2m3".utf8), [UInt8](repeating: 200, count: 64)]
+        for (salt, iterations) in zip(salts, [8192, 4096]) {
+            let credential = ScramCredential(
+                salt: salt, iterations: iterations, storedKey: [], serverKey: [])
+            image.apply(.credential(user: "\(iterations)", .sha256, credential))
+        }
+        var imitated = AccessImage()
+        for name in 1...30 {
+            let credential = ScramCredential.madeUp(
+                for: "\(name)", .sha256, in: image, saltKey: [1])
+            imitated.apply(.credential(user: "\(name)", .sha256, credential))
+        }
+        #expect(Set(imitated.credentialShapes.keys) == Set(image.credentialShapes.keys))
+    }
+
+    @Test func anEquivalentSpellingOfAUserIsUnknown() throws {
+        var image = AccessImage()
+        let credential = ScramCredential(.sha256, password: "p")
+        image.apply(.credential(user: "Kate,=", .sha256, credential))
+        func found(_ first: String) throws -> Bool {
+            try ScramChallenge(.sha256, first: first, in: image, saltKey: [1]).credential
+                == credential
+        }
+        #expect(try found("n,,n=Kate=2C=3D,r=1") && !found("n,,n=\u{212a}ate=2C=3D,r=1"))
+        #expect(throws: Failure.self) { try found("n,a=\u{212a}ate,n=Kate,r=1") }
     }
 
     @Test(arguments: [
@@ -68,7 +107,7 @@ import Testing
     private func user(
         _ token: String, issuer: String = "i", audience: String = "b", at second: Int64 = 1500
     ) -> String? {
-        try? TokenRules(issuer: issuer, audience: audience)
+        try? TokenRules(issuer: issuer, audiences: ["x", audience])
             .check(token, keys: SigningKeys(json: Array(keys.utf8)), now: second * 1000).user.name
     }
 
@@ -99,6 +138,21 @@ import Testing
         #expect(tokens.find(token, keys: others, now: 1999) == .unknown)
     }
 
+    @Test func claimsAreComparedByTheirBytes() {
+        func user(_ claims: String) -> Principal? {
+            let rules = TokenRules(issuer: "K", audiences: ["K", "b"], userClaim: "Key")
+            return JSONObject(Array(#"{"exp":9,"n":{"a":":\""},\#(claims)}"#.utf8))
+                .flatMap { try? rules.check($0, now: 0).user }
+        }
+        let (kate, k) = (Principal(name: "Kate"), "\u{212a}")
+        #expect(user(#""iss":"K","aud":"K","Key":"Kate""#) == kate)
+        #expect(user(#""iss":"K","aud":"b","Key":"\#(k)ate""#).map { $0 != kate } == true)
+        #expect(user(#""iss":"\#(k)","aud":"K","Key":"Kate""#) == nil)
+        #expect(user(#""iss":"K","aud":["\#(k)"],"Key":"Kate""#) == nil)
+        #expect(user(#""iss":"K","aud":"K","\#(k)ey":"Kate""#) == nil)
+        #expect(user(#""iss":"K","aud":"K","Key":"eve","\#(k)ey":"Kate""#) == nil)
+    }
+
     @Test func aTokenThatSaysItNeedsNoSignatureIsRefused() {
         #expect(user("eyJhbGciOiJub25lIn0.\(token.split(separator: ".")[1]).") == nil)
     }
@@ -111,6 +165,21 @@ import Testing
         #expect(mapping.user(of: "CN=Bob")?.name == "CN=Bob")
     }
 
+    @Test func noRuleTurnsALookalikeIntoAnotherUser() throws {
+        func name(_ rule: String, _ subject: String) throws -> [UInt8]? {
+            try PrincipalMapping(rule).user(of: subject).map { Array($0.name.utf8) }
+        }
+        #expect(try name("RULE:CN=Kate/admin/", "CN=\u{212a}ate") == nil)
+        #expect(try name("RULE:(?i)CN=kate/admin/", "CN=\u{212a}ate") == nil)
+        #expect(try name("RULE:CN=Jos\u{e9}/admin/", "CN=Jose\u{301}") == nil)
+        #expect(try name(#"RULE:CN=(\w+)/$1/"#, "CN=\u{212a}ate") == nil)
+        #expect(
+            try name("RULE:CN=(.*)/$1/L", "CN=\u{212a}AT\u{c9}") == Array("\u{212a}at\u{e9}".utf8))
+        #expect(try name("RULE:CN=(.*)/$1/U", "CN=\u{17f}am") == Array("\u{17f}AM".utf8))
+        #expect(try name("RULE:CN=([^,]*).*/$1/", "CN=a,\u{301}O=b") == Array("a".utf8))
+        #expect(try name("DEFAULT", "CN=a\nb") == Array("CN=a\nb".utf8))
+    }
+
     @Test(arguments: ["O=Other", "CN=*", "CN=ANONYMOUS", "CN="])
     func aSubjectWithoutARuleOrWithAReservedNameIsNoUser(_ subject: String) throws {
         #expect(try PrincipalMapping("RULE:CN=(.*)/$1/").user(of: subject) == nil)
@@ -119,29 +188,5 @@ import Testing
     @Test(arguments: ["RULE:(/x/", "RULE:a/b", "default"])
     func rulesThatCanNotBeReadAreRefused(_ text: String) {
         #expect(throws: Failure.self) { try PrincipalMapping(text) }
-    }
-}
-
-@Suite struct SignInBudgetTests {
-    @Test func hostsThatFailRunOutOfTimeAndOthersDoNotNotice() {
-        var budget = SignInBudget()
-        var checks = 0
-        for host in 1...50 {
-            while budget.allowsCheck(from: "\(host)", now: .zero) {
-                budget.failed(after: .milliseconds(2), host: "\(host)", now: .zero)
-                checks += 1
-            }
-        }
-        #expect(checks == 5 * 100 + 45)
-        #expect(budget.allowsCheck(from: "honest", now: .zero))
-        #expect(budget.allowsCheck(from: "1", now: .zero + .seconds(1)))
-    }
-
-    @Test func aFloodOfNamesDoesNotClearTheGuessesAtOne() {
-        var budget = SignInBudget()
-        for _ in 1...20 { budget.guessed(user: "root", host: "a", now: .zero) }
-        for name in 1...12_000 { budget.guessed(user: "\(name)", host: "a", now: .zero) }
-        #expect(!budget.allows(.user("root", host: "a"), now: .zero))
-        #expect(budget.allows(.user("root", host: "b"), now: .zero))
     }
 }

@@ -1,5 +1,6 @@
 import Access
 import ArgumentParser
+import Essentials
 import Protocol
 
 /// `millrace quota`: how much a user or a client may ask of each broker.
@@ -77,7 +78,7 @@ struct QuotaCommand: AsyncParsableCommand {
                 let key = owner.key(.requests)
                 guard
                     known.quotas.contains(where: {
-                        $0.user == key.user && $0.clientID == key.clientID
+                        $0.user.hasSameBytes(as: key.user) && $0.clientID == key.clientID
                     })
                 else {
                     throw CommandFailure("there is no such quota; see `millrace quota list`")

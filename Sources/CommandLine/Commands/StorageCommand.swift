@@ -10,6 +10,7 @@ struct StorageCommand: AsyncParsableCommand {
         subcommands: [
             StorageFormatCommand.self, StorageInfoCommand.self, StorageRestoreCommand.self,
             StorageAcceptQuorumCommand.self, StorageRandomIDCommand.self,
+            StorageCreateSecretCommand.self,
         ])
 }
 

@@ -1,5 +1,6 @@
 import Access
 import ArgumentParser
+import Essentials
 import Glibc
 import Identity
 import Millrace
@@ -31,7 +32,7 @@ struct UserCommand: AsyncParsableCommand {
         func run() async throws {
             let password = try newPassword(of: name)
             try await client.alterAccess { known in
-                guard !known.credentials.contains(where: { $0.user == name }) else {
+                guard !known.credentials.contains(where: { $0.user.hasSameBytes(as: name) }) else {
                     throw CommandFailure(
                         "there is a user '\(name)' already; `millrace user alter \(name) --password` sets a new password"
                     )
@@ -75,12 +76,14 @@ struct UserCommand: AsyncParsableCommand {
             try await client.alterAccess { known in
                 if password, !known.users.contains(name) { throw unknown(name) }
                 let old = known.roles(of: name)
-                if let role = removeRole.first(where: { !old.contains($0) }) {
+                if let role = removeRole.first(where: { !old.contains(where: $0.hasSameBytes) }) {
                     throw CommandFailure(
                         "user '\(name)' has no role '\(role)'; see `millrace user list`")
                 }
-                let new = old.filter { !removeRole.contains($0) } + addRole
-                return credentials + (new == old ? [] : [.roles(user: name, new)])
+                let new = old.filter { !removeRole.contains(where: $0.hasSameBytes) } + addRole
+                return credentials
+                    + (new.elementsEqual(old) { $0.hasSameBytes(as: $1) }
+                        ? [] : [.roles(user: name, new)])
             }
             printResult(
                 output.output, json: .object([("user", .string(name)), ("changed", .bool(true))]),
@@ -119,11 +122,14 @@ struct UserCommand: AsyncParsableCommand {
 
         func run() async throws {
             let known = try await client.describeAccess()
-            let credentials = Dictionary(grouping: known.credentials, by: \.user)
+            let credentials = Dictionary(grouping: known.credentials) { Principal(name: $0.user) }
             var table = Table("USER", "MECHANISMS", "ROLES")
             var rows: [JSONValue] = []
-            for user in known.users.sorted() {
-                let lists = [(credentials[user] ?? []).map(\.mechanism), known.roles(of: user)]
+            for principal in known.users.sorted() {
+                let user = principal.name
+                let lists = [
+                    (credentials[principal] ?? []).map(\.mechanism), known.roles(of: user),
+                ]
                 let values = lists.map { JSONValue.array($0.map(JSONValue.string)) }
                 table.add(user, idList(lists[0]), idList(lists[1]))
                 rows.append(
@@ -159,10 +165,12 @@ struct UserCommand: AsyncParsableCommand {
 }
 
 extension WireDescribeAccessResponse {
-    fileprivate var users: Set<String> { Set(credentials.map(\.user) + roles.map(\.user)) }
+    fileprivate var users: Set<Principal> {
+        Set((credentials.map(\.user) + roles.map(\.user)).map(Principal.init))
+    }
 
     fileprivate func roles(of user: String) -> [String] {
-        roles.first { $0.user == user }?.roles ?? []
+        roles.first { $0.user.hasSameBytes(as: user) }?.roles ?? []
     }
 }
 

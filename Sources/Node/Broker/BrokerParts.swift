@@ -202,6 +202,7 @@ final class BrokerParts: @unchecked Sendable {
         }
         router.applyQuotas(security.usage, knowsNodes: configuration.knowsNodes)
         router.watchRevocations(by: security)
+        router.auditChanges(in: security.authorizer.audit.file)
         router.refuseForeignPages(by: PageOrigins(configuration))
         let routes = KafkaRoutes(
             services,

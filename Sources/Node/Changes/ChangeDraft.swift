@@ -121,6 +121,7 @@ struct ChangeDraft: Sendable {
         case .partitionChange(let change): take(change, now: image.partition(change.id))
         // The configs that a topic is made with are part of its creation.
         case .config(let change): if created.isEmpty { take(change) }
+        case .access(.saltKey): break
         case .access(let change): tell(.access, Self.words(for: change))
         case .noOp, .producerIDs, .deletedTopics: break
         }
@@ -202,7 +203,7 @@ struct ChangeDraft: Sendable {
         case .rule(let rule, let exists):
             "an access rule was \(exists ? "added" : "removed"): \(rule.arguments)"
         case .quota: "the quota \(change)"
-        case .credential, .roles: "\(change)"
+        case .credential, .roles, .saltKey: "\(change)"
         }
     }
 

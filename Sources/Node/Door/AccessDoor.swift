@@ -2,6 +2,7 @@ internal import Access
 internal import Configuration
 internal import Controller
 internal import Essentials
+internal import Identity
 internal import Metadata
 internal import Protocol
 internal import RPC
@@ -97,7 +98,7 @@ extension AdminDoor {
             (request: WireAlterAccessRequest, admin, call: ServiceCall<Void>) throws(Failure) in
             let changes = try request.changes.map { wire throws(Failure) in try AccessChange(wire) }
             admin.decide(call, validateOnly: request.validateOnly) { state, _ throws(Failure) in
-                try state.alterAccess(changes)
+                try state.alterAccess(changes, saltKey: .random(count: 32))
             }
         } answer: { _ in
             WireAlterAccessResponse()

@@ -14,6 +14,7 @@ final class NodeMeasures: Sendable {
         var calls: [CallMeters] = []
         var listeners: [Listener] = []
         var tls: TLSContext?
+        var audit: AuditFile?
     }
 
     /// Is told of slow and failed calls.
@@ -52,13 +53,17 @@ final class NodeMeasures: Sendable {
         sources.withLock { sources in
             sources.listeners = Array(listeners.all.values)
             sources.tls = listeners.serverTLS
+            sources.audit = listeners.auditFile
         }
     }
 
     private var certificates: [TLSContext.Expiry] { sources.withLock { $0.tls }?.expiries ?? [] }
 
     /// The health findings of the process, each in a sentence with the next step.
-    var problems: [String] { memory.problems + certificateProblems }
+    var problems: [String] {
+        memory.problems + [sources.withLock { $0.audit }?.problem].compactMap { $0 }
+            + certificateProblems
+    }
 
     /// The certificates that have expired or soon will.
     private var certificateProblems: [String] {

@@ -1,3 +1,4 @@
+internal import Access
 internal import Essentials
 internal import Logging
 internal import Synchronization
@@ -5,7 +6,7 @@ internal import Synchronization
 /// The part of a node's log that tells who was refused, and who has asked for changes of users, rules and quotas.
 ///
 /// Clients try again and again, and hostile ones try anything: in each interval a refusal is logged once, and only
-/// so many different ones of each host.
+/// so many different ones of each host. With `audit.log.file`, every refusal is also written there.
 final class AuditLog: Sendable {
     /// A refusal that was logged.
     struct Refusal: Sendable {
@@ -30,14 +31,53 @@ final class AuditLog: Sendable {
     /// A reason may repeat names of any length that the caller has made up.
     private static let maxKeptBytes = 2_000
 
+    /// `nil` unless `audit.log.file` is set.
+    let file: AuditFile?
     private let logger: Logger
     // A lock, because callers are refused on all event loops.
     private let current = Mutex(Interval())
     private let kept = Mutex<[Refusal]>([])
 
-    init(logger: Logger) { self.logger = logger }
+    init(logger: Logger, file: AuditFile? = nil) {
+        self.logger = logger
+        self.file = file
+    }
 
-    func refused(_ caller: Caller, _ event: String, _ reason: String) {
+    /// Reports a denial; `event` is "denied", or "would be denied" where ACLs are not enforced.
+    func refused(
+        _ caller: Caller, _ event: String, _ reason: String, operation: String? = nil,
+        resource: AccessResource? = nil
+    ) {
+        file?.write(.authorization, event == "denied" ? .denied : .unenforced, of: caller) {
+            ["operation": operation, "resource": resource?.auditName, "reason": reason]
+        }
+        log(caller, event, reason)
+    }
+
+    /// - Parameters:
+    ///   - proof: `password`, `token`, `certificate`, `node`, `tls` or `none`.
+    ///   - user: the name that the client has claimed.
+    func authenticationFailed(
+        _ caller: Caller, by proof: String, as user: String? = nil, _ reason: String,
+        event: String = "not signed in"
+    ) {
+        file?.write(.authentication, .failure, of: caller) {
+            ["proof": proof, "user": user?.shortened, "reason": reason]
+        }
+        log(caller, event, reason)
+    }
+
+    /// Reports a request without credentials to the file alone: browsers begin that way.
+    func credentialsMissing(_ caller: Caller, for operation: String) {
+        file?.write(.authentication, .failure, of: caller) {
+            [
+                "proof": "none", "operation": operation,
+                "reason": "the listener requires credentials",
+            ]
+        }
+    }
+
+    private func log(_ caller: Caller, _ event: String, _ reason: String) {
         let (now, host) = (SystemClock.now, caller.host)
         let (isNew, leftOut) = current.withLock { current in
             let leftOut = now >= current.end ? current.leftOut : 0
@@ -75,4 +115,9 @@ final class AuditLog: Sendable {
             "listener": "\(caller.listener)", name: "\(text)",
         ]
     }
+}
+
+extension AccessResource {
+    /// As the audit log names it: `topic:orders`, or `cluster`.
+    var auditName: String { kind == .cluster ? kind.name : "\(kind.name):\(name.shortened)" }
 }

@@ -1,30 +1,44 @@
 internal import Access
 internal import Configuration
 internal import Essentials
-internal import HashTreeCollections
 internal import Identity
 internal import RPC
 internal import Synchronization
 
 /// Finds out who a caller is, by a certificate, a password, a token or the cluster's secret; usable on any thread.
 final class Authenticator: Sendable {
+    /// What has become of a password that is not the one that has fitted last.
+    private enum Guess: Equatable {
+        /// It is counted as a guess, and this connection waits for its check.
+        case counted(ObjectIdentifier)
+        case wrong
+    }
+
     private struct State {
         var budget = SignInBudget()
         /// By user: what recognizes the password that has fitted last, so that it is stretched only once.
-        var fingerprints: [String: [UInt8]] = [:]
+        var fingerprints: [Principal: [UInt8]] = [:]
+        /// By fingerprint, so that a client that repeats one wrong password uses up no budget.
+        var guesses: [[UInt8]: Guess] = [:]
         var verifiedTokens = VerifiedTokens()
     }
+
+    private static let maxGuesses = 10_000
 
     /// `nil` if no tokens are taken.
     let tokens: (rules: TokenRules, keys: SigningKeySource)?
     private let authorizer: Authorizer
     private let protocols: [String: SecurityProtocol]
     private let mapping: PrincipalMapping
-    private let nodePrincipals: Set<String>
+    private let nodePrincipals: Set<Principal>
     private let secretHashes: [[UInt8]]
+    /// Stands in for `AccessImage.saltKey` until the metadata have one.
+    private let saltKey: [UInt8]
     private let requiresNodeProof: Bool
     // A lock, because clients sign in on all event loops.
     private let state = Mutex(State())
+
+    var audit: AuditLog { authorizer.audit }
 
     init(_ configuration: NodeConfiguration, authorizer: Authorizer) throws {
         self.authorizer = authorizer
@@ -34,11 +48,12 @@ final class Authenticator: Sendable {
         secretHashes = try (configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []).map {
             Digest.sha256.hash(Array($0.utf8))
         }
+        saltKey = secretHashes.first ?? .random(count: 32)
         requiresNodeProof = configuration.knowsNodes && configuration.requiresNodeProof
         tokens = try configuration.tokenKeys.map { address in
             (
                 TokenRules(
-                    issuer: configuration.tokenIssuer, audience: configuration.tokenAudience ?? "",
+                    issuer: configuration.tokenIssuer, audiences: configuration.tokenAudiences,
                     userClaim: configuration.tokenUserClaim ?? "sub"),
                 try SigningKeySource(address, authorities: configuration.tokenKeysAuthorities)
             )
@@ -58,44 +73,87 @@ final class Authenticator: Sendable {
 
     // MARK: Proofs
 
-    /// - Parameter certificate: one that TLS has verified, in DER.
-    func identify(_ caller: Caller, certificate: [UInt8]) -> Caller {
-        let subject = subject(ofCertificate: certificate)
-        guard let user = subject.flatMap(mapping.user) else {
-            authorizer.audit.refused(
-                caller, "stays anonymous",
-                "ssl.principal.mapping.rules make no user of the subject '\(subject ?? "")'")
+    /// - Parameter subject: of a certificate that TLS has verified.
+    func identify(_ caller: Caller, subject: String) -> Caller {
+        guard let user = mapping.user(of: subject) else {
+            audit.authenticationFailed(
+                caller, by: "certificate",
+                "ssl.principal.mapping.rules make no user of the subject '\(subject)'",
+                event: "stays anonymous")
             return caller
         }
-        return caller.known(as: user, by: nodePrincipals.contains(user.name) ? .node : .certificate)
+        return caller.known(as: user, by: nodePrincipals.contains(user) ? .node : .certificate)
     }
 
+    /// Checks a password.
+    ///
+    /// - Throws: like all proofs by password or token, a failure with `retryDelayMilliseconds` while the attempt is queued.
     func identify(_ caller: Caller, user: String, password: String) throws(Failure) -> Caller {
-        let known = try users().credentials[user]?.min { $0.key.rawValue < $1.key.rawValue }
-        let (mechanism, credential) = known ?? (.sha256, .madeUp(for: user, .sha256))
+        let (image, principal) = (try users(), Principal(name: user))
+        let usual =
+            image.credentialShapes.keys.map(\.mechanism).min { $0.rawValue < $1.rawValue }
+            ?? .sha256
+        // Computed for known users too, so that the response takes the same time.
+        let madeUp = ScramCredential.madeUp(for: user, usual, in: image, saltKey: saltKey)
+        let known = image.credentials[user]?.min { $0.key.rawValue < $1.key.rawValue }
+        let (mechanism, credential) = known ?? (usual, madeUp)
         let fingerprint = credential.fingerprint(of: password, mechanism)
-        try countingGuesses(at: user, of: caller) { () throws(Failure) in
-            if state.withLock({ $0.fingerprints[user] })?.equalsSecret(fingerprint) == true {
-                return
+        return try audited(caller, by: "password", as: user) { () throws(Failure) in
+            if try needsCheck(fingerprint, of: user, from: caller) {
+                try withinBudget(of: caller) { () throws(Failure) in
+                    let fits = credential.fits(password, mechanism)
+                    state.withLock { state in
+                        state.guesses[fingerprint] = fits ? nil : .wrong
+                        if fits { state.fingerprints[principal] = fingerprint }
+                    }
+                    guard fits else { throw Self.wrongPassword(user) }
+                }
             }
-            try withinBudget(of: caller) { () throws(Failure) in
-                guard credential.fits(password, mechanism) else { throw Self.wrongPassword(user) }
-            }
-            state.withLock { $0.fingerprints[user] = fingerprint }
+            return caller.known(as: principal, by: .password(key: credential.storedKey))
         }
-        return caller.known(as: Principal(name: user), by: .password(key: credential.storedKey))
     }
 
-    func challenge(_ mechanism: ScramMechanism, first: String) throws(Failure) -> ScramChallenge {
-        try ScramChallenge(mechanism, first: first, in: try users())
+    /// Counts a password as a guess, unless it has fitted last, in which case it needs no check.
+    private func needsCheck(
+        _ fingerprint: [UInt8], of user: String, from caller: Caller
+    ) throws(Failure) -> Bool {
+        let (payer, now) = (Principal(name: user.shortened), SystemClock.now)
+        return try state.withLock { state throws(Failure) in
+            if state.guesses[fingerprint] == .wrong { throw Self.wrongPassword(user) }
+            let isCounted = state.guesses[fingerprint] == .counted(caller.connection)
+            // X10: the right password waits for its turn too, or the wait would tell which guesses are wrong.
+            if !isCounted { try state.budget.admitGuess(at: payer, by: caller, now: now) }
+            if state.fingerprints[Principal(name: user)]?.equalsSecret(fingerprint) == true {
+                return false
+            }
+            if !isCounted {
+                state.budget.guessed(user: payer, host: caller.host, now: now)
+                if state.guesses.count >= Self.maxGuesses { state.guesses = [:] }
+                state.guesses[fingerprint] = .counted(caller.connection)
+            }
+            return true
+        }
+    }
+
+    func challenge(
+        _ caller: Caller, _ mechanism: ScramMechanism, first: String
+    ) throws(Failure) -> ScramChallenge {
+        try audited(caller, by: "password") { () throws(Failure) in
+            try ScramChallenge(mechanism, first: first, in: try users(), saltKey: saltKey)
+        }
     }
 
     /// Ends SCRAM; the text is the server's last message.
     func identify(
         _ caller: Caller, challenge: ScramChallenge, last: String
     ) throws(Failure) -> (Caller, String) {
-        try countingGuesses(at: challenge.user, of: caller) { () throws(Failure) in
+        let (payer, now) = (Principal(name: challenge.user.shortened), SystemClock.now)
+        return try audited(caller, by: "password", as: challenge.user) { () throws(Failure) in
+            try state.withLock { state throws(Failure) in
+                try state.budget.admitGuess(at: payer, by: caller, now: now)
+            }
             guard let answer = challenge.answer(to: last) else {
+                state.withLock { $0.budget.guessed(user: payer, host: caller.host, now: now) }
                 throw Self.wrongPassword(challenge.user)
             }
             let proof = Caller.Proof.password(key: challenge.credential.storedKey)
@@ -105,7 +163,9 @@ final class Authenticator: Sendable {
 
     func identify(_ caller: Caller, token: String) throws(Failure) -> Caller {
         guard let tokens else {
-            throw Failure(.unsupportedSaslMechanism, "this node takes no tokens; use a password")
+            throw audited(
+                Failure(.unsupportedSaslMechanism, "this node takes no tokens; use a password"),
+                of: caller, by: "token")
         }
         let keys = try tokens.keys.current()
         let (start, now) = (SystemClock.now, SystemClock.unixMilliseconds)
@@ -127,7 +187,7 @@ final class Authenticator: Sendable {
         } catch {
             // The issuer may have a new key.
             tokens.keys.refreshSoon()
-            throw audited(error, of: caller)
+            throw audited(error, of: caller, by: "token")
         }
     }
 
@@ -140,7 +200,7 @@ final class Authenticator: Sendable {
                 Failure(
                     .saslAuthenticationFailed,
                     "this secret is not in the node's cluster.secret.file"),
-                of: caller)
+                of: caller, by: "node")
         }
         return caller.known(as: .node, by: .node)
     }
@@ -157,28 +217,24 @@ final class Authenticator: Sendable {
             .saslAuthenticationFailed, "there is no user '\(user.shortened)' with that password")
     }
 
-    private static let busy = Failure(
-        status: .resourceExhausted, code: .throttlingQuotaExceeded,
-        "there were too many attempts to sign in; check the password or token, and try again in a moment",
-        isUnprocessed: true)
-
-    private func audited(_ failure: Failure, of caller: Caller) -> Failure {
-        authorizer.audit.refused(caller, "not signed in", failure.message)
+    /// Reports a failure to the audit log, unless the attempt is only queued or this node is not ready for it.
+    func audited(
+        _ failure: Failure, of caller: Caller, by proof: String, as user: String? = nil
+    ) -> Failure {
+        if failure.retryDelayMilliseconds == nil, failure.status != .unavailable {
+            audit.authenticationFailed(caller, by: proof, as: user, failure.message)
+        }
         return failure
     }
 
-    private func countingGuesses<Value>(
-        at user: String, of caller: Caller, _ check: () throws(Failure) -> Value
+    private func audited<Value>(
+        _ caller: Caller, by proof: String, as user: String? = nil,
+        _ check: () throws(Failure) -> Value
     ) throws(Failure) -> Value {
-        let (user, host, now) = (user.shortened, caller.host, SystemClock.now)
-        guard state.withLock({ $0.budget.allows(.user(user, host: host), now: now) }) else {
-            throw Self.busy
-        }
         do {
             return try check()
         } catch {
-            state.withLock { $0.budget.guessed(user: user, host: host, now: now) }
-            throw audited(error, of: caller)
+            throw audited(error, of: caller, by: proof, as: user)
         }
     }
 
@@ -187,8 +243,8 @@ final class Authenticator: Sendable {
         of caller: Caller, _ check: () throws(Failure) -> Value
     ) throws(Failure) -> Value {
         let (host, start) = (caller.host, SystemClock.now)
-        guard state.withLock({ $0.budget.allowsCheck(from: host, now: start) }) else {
-            throw Self.busy
+        try state.withLock { state throws(Failure) in
+            try state.budget.admitCheck(of: caller, now: start)
         }
         do {
             return try check()
@@ -208,18 +264,20 @@ extension Authenticator: CallerCheck {
         guard securityProtocol(of: caller).usesTLS else {
             // Where names do not matter, the header may be meant for a proxy in front of this node.
             if authorizer.mode == .off, !mustSignIn(caller) { return caller }
-            throw Failure(
+            let failure = Failure(
                 .unsupportedSaslMechanism,
                 "passwords and tokens are taken over TLS only; use such a listener")
+            throw audited(failure, of: caller, by: "none")
         }
         if scheme == "bearer" { return try identify(caller, token: value) }
         guard scheme == "basic", let pair = [UInt8](base64: value),
             let colon = pair.firstIndex(of: UInt8(ascii: ":"))
         else {
-            throw Failure(
+            let failure = Failure(
                 .unsupportedSaslMechanism,
                 "the authorization header is neither Basic with user:password in base64, nor Bearer"
             )
+            throw audited(failure, of: caller, by: "none")
         }
         return try identify(
             caller, user: String(decoding: pair[..<colon], as: UTF8.self),
@@ -246,10 +304,12 @@ extension Authenticator: CallerCheck {
                 .clusterAuthorizationFailed,
                 "\(path) is for the nodes of this cluster, which are known by cluster.secret.file or "
                     + "cluster.node.principals; \(caller.principal) is none")
-            authorizer.audit.refused(caller, "denied", failure.message)
+            authorizer.audit.refused(
+                caller, "denied", failure.message, operation: path, resource: .cluster)
             throw failure
         case .clients:
             if mustSignIn(caller) {
+                audit.credentialsMissing(caller, for: path)
                 throw Failure(
                     .saslAuthenticationFailed,
                     "this listener serves only known users: give a password (HTTP Basic; --login) or a "

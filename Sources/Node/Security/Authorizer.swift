@@ -24,7 +24,7 @@ final class Authorizer: Sendable {
         policy = AccessPolicy(
             superUsers: configuration.superUsers, allowsUnprotected: configuration.allowsUnprotected
         )
-        audit = AuditLog(logger: logger.of(.audit))
+        audit = AuditLog(logger: logger.of(.audit), file: AuditFile(configuration))
     }
 
     /// Users, rules and quotas; `nil` until this node has caught up with the metadata after its start.
@@ -130,7 +130,7 @@ final class Authorizer: Sendable {
         // The caller is not told the name, which is what the rule hides.
         let denied =
             "\(caller.principal) may not describe all topics that '\(pattern.shortened)' can match"
-        try refuse(caller, .topic, denied, hiding, redacted: denied)
+        try refuse(caller, .describe, scope.resource, denied, hiding, redacted: denied)
     }
 
     private func check(
@@ -148,7 +148,7 @@ final class Authorizer: Sendable {
         let isHidden =
             !isNamed && kind != .cluster && !rulesAllow(.describe, scope.resource, to: caller)
         try refuse(
-            caller, kind, denied, verdict,
+            caller, operation, scope.resource, denied, verdict,
             redacted: isHidden
                 ? "\(caller.principal) may not \(operation.name) a \(kind.name) that this request involves"
                 : nil)
@@ -158,16 +158,17 @@ final class Authorizer: Sendable {
     ///
     /// - Parameter redacted: what the caller is told in place of `denied` and the verdict, if those have a hidden name.
     private func refuse(
-        _ caller: Caller, _ kind: AccessResource.Kind, _ denied: String,
-        _ verdict: AccessPolicy.Verdict, redacted: String? = nil
+        _ caller: Caller, _ operation: AccessOperation, _ resource: AccessResource,
+        _ denied: String, _ verdict: AccessPolicy.Verdict, redacted: String? = nil
     ) throws(Failure) {
         // The audit log keeps the caller for longer than the request lasts.
         let caller = caller.withoutGrants
         audit.refused(
-            caller, mode == .enforce ? "denied" : "would be denied", "\(denied): \(verdict.reason)")
+            caller, mode == .enforce ? "denied" : "would be denied", "\(denied): \(verdict.reason)",
+            operation: operation.name, resource: resource)
         guard mode == .enforce else { return }
         throw Failure(
-            kind.denial,
+            resource.kind.denial,
             redacted == nil && rulesAllow(.describe, .cluster, to: caller)
                 ? "\(denied): \(verdict.reason)"
                 : "\(redacted ?? denied); ask an operator, who finds the missing rule in the audit log"

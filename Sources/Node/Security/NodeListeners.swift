@@ -14,6 +14,7 @@ struct NodeListeners: Sendable {
     private(set) var all: [String: Listener] = [:]
     /// `nil` if no listener has TLS.
     let serverTLS: TLSContext?
+    let auditFile: AuditFile?
     private var upkeep: [Task<Void, Never>] = []
 
     /// Opens all of `listeners`, each with the same doors.
@@ -22,8 +23,14 @@ struct NodeListeners: Sendable {
         memory: MemoryBudget, group: any EventLoopGroup, logger: Logger
     ) async throws {
         serverTLS = security.serverTLS
+        let audit = security.authorizer.audit
+        auditFile = audit.file
         let tls = security.serverTLS.map { context in
-            TLSDoor(context) { security.authenticator.identify($0, certificate: $1) }
+            TLSDoor(context) {
+                security.authenticator.identify($0, subject: $1)
+            } onFailure: {
+                audit.authenticationFailed($0, by: "tls", "\($1)", event: "TLS handshake failed")
+            }
         }
         var secured: [Listener] = []
         for address in configuration.listeners {
@@ -53,6 +60,7 @@ struct NodeListeners: Sendable {
         if let keys = security.authenticator.tokens?.keys {
             keepUp("the keys for tokens", logger) { try await keys.refresh() }
         }
+        if let file = audit.file { keepUp("the audit log", logger) { file.poll() } }
     }
 
     private mutating func keepUp(
@@ -83,5 +91,6 @@ struct NodeListeners: Sendable {
         await withTaskGroup(of: Void.self) { group in
             for listener in all.values { group.addTask { await listener.stop(grace: grace) } }
         }
+        await auditFile?.flush(within: .seconds(2))
     }
 }

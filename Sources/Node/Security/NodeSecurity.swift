@@ -1,6 +1,6 @@
 package import Configuration
 internal import Essentials
-internal import Logging
+package import Logging
 internal import Port
 package import RPC
 
@@ -19,7 +19,13 @@ struct NodeSecurity: Sendable {
         authorizer = Authorizer(configuration, logger: logger)
         authenticator = try Authenticator(configuration, authorizer: authorizer)
         usage = ClientUsage(authorizer)
-        credentials = try CallCredentials(ofNode: configuration)
+        credentials = try CallCredentials(ofNode: configuration, logger: logger.of(.connections))
+        try authorizer.audit.file?.create()
+        if let path = configuration.clusterSecretFile, ClusterSecrets.isExposed(path) {
+            logger.warning(
+                "other users can read or write the cluster secret file; restrict it to its owner with chmod 600",
+                metadata: ["path": "\(path)"])
+        }
         let role = TLSContext.Role.server(
             asksForCertificate: configuration.clientCertificates != .unasked,
             requiresCertificate: configuration.clientCertificates == .required)
@@ -31,10 +37,12 @@ struct NodeSecurity: Sendable {
 
 extension CallCredentials {
     /// How a node calls others: with TLS if its own listener for nodes has it, and with the cluster's secret.
-    package init(ofNode configuration: NodeConfiguration) throws {
+    ///
+    /// - Parameter logger: is warned of failed TLS handshakes.
+    package init(ofNode configuration: NodeConfiguration, logger: Logger? = nil) throws {
         self.init()
         if configuration.securityProtocols[configuration.nodeListenerName]?.usesTLS == true {
-            let context = try TLSContext(.client(protocol: "h2"), configuration)
+            let context = try TLSContext(.client(protocol: "h2"), configuration, logger: logger)
             tls = { context }
         }
         if let secret = try configuration.clusterSecretFile.map(ClusterSecrets.read)?.first {
@@ -45,10 +53,12 @@ extension CallCredentials {
 }
 
 extension TLSContext {
-    fileprivate convenience init(_ role: Role, _ configuration: NodeConfiguration) throws(Failure) {
+    fileprivate convenience init(
+        _ role: Role, _ configuration: NodeConfiguration, logger: Logger? = nil
+    ) throws(Failure) {
         try self.init(
             role, authorities: configuration.tlsAuthorities,
             certificate: configuration.tlsCertificate,
-            key: configuration.tlsKey)
+            key: configuration.tlsKey, logger: logger)
     }
 }

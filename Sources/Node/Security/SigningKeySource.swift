@@ -116,7 +116,10 @@ private final class Download: ChannelInboundHandler {
                 Failure(.requestTimedOut, "\(server) has sent no whole answer of 1 MiB at most"))
         }
         try await channel.eventLoop.submit {
-            try tls?.secure(channel, host: server.host) { _ in }
+            // The request may be sent to any server: it holds no secret, and only a verified server's response is read.
+            try tls?.secure(channel, host: server.host) { handshake in
+                if case .failure(let failure) = handshake { body.fail(failure) }
+            }
             let pipeline = channel.pipeline.syncOperations
             try pipeline.addHTTPClientHandlers()
             try pipeline.addHandlers(

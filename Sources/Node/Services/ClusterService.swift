@@ -52,4 +52,12 @@ struct ClusterService: Sendable {
         return try await ControllerClient(forwarder: forwarder)
             .createTopic(topic, validateOnly: validateOnly)
     }
+
+    /// Creates a topic that a Kafka Metadata request has named, and records that in the audit log.
+    func createTopicAutomatically(_ name: String, for caller: Caller) async throws {
+        try await createTopic(NewTopic(name: name), for: caller)
+        guard let file = authorizer.audit.file else { return }
+        ChangeAudit(file: file, caller: caller, operation: "kafka/Metadata")
+            .record(ChangeAudit.topic(name), "created automatically")
+    }
 }

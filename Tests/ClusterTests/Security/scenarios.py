@@ -339,6 +339,66 @@ def new_certificates_and_restarts_cost_no_record(binary):
         assert member.poll() is None, member.stderr.read()
 
 
+def identities_are_exact_and_failures_are_audited(binary):
+    with SecuredCluster(binary, **{"super.users": "User:admin;User:Kate"}) as cluster:
+        for user, status in ("Kate", 200), ("\u212aate", 403):
+            assert cluster.call("/metrics", None, "Bearer " + cluster.issuer.token(user))[0] == status
+        cluster.add_user("alice", "--allow describe --cluster")
+        cluster.add_user("bob", "--allow all --topic t")
+
+        def challenge(node):
+            connection = cluster.connect("SASL_SSL", node)
+            contract.KAFKA["SaslHandshake"].ask(connection, 1, mechanism="SCRAM-SHA-256")
+            answer = contract.KAFKA["SaslAuthenticate"].ask(connection, 1, authBytes="n,,n=ghost,r=1")[1]
+            return re.search(rb",s=[^,]+,i=4096", answer)[0]
+
+        assert len({challenge(node) for node in BROKERS}) == 1
+
+        # The first login of the same user, and of another one, from the address of a client that guesses.
+        statuses, end = [], threading.Event()
+
+        def guess():
+            while not end.is_set():
+                statuses.append(cluster.call("/metrics", None, basic("alice", f"guess-{len(statuses)}"))[0])
+
+        guesser = threading.Thread(target=guess, daemon=True)
+        guesser.start()
+        eventually("the guesses have used up their budget", lambda: len(statuses) > 22)
+        assert [cluster.call("/metrics", None, basic(user))[0] for user in ("alice", "alice", "bob")] == [200, 200, 403]
+        assert admin.AdminClient(cluster.kafka("alice")).list_topics(timeout=30).brokers
+        end.set()
+        guesser.join()
+        assert set(statuses) == {401}, statuses
+
+        client = admin.AdminClient(cluster.kafka("bob"))
+        client.create_topics([admin.NewTopic("t", 1)])["t"].result()
+        assert client.create_topics([admin.NewTopic("u", 1)])["u"].exception()
+        cluster.run("topic delete t", "bob")
+        certify("forged", "/CN=admin", None)
+        try:
+            cluster.call("/metrics", listener="SSL", certificate="forged")
+        except OSError:
+            pass
+        for fields in (
+                dict(event="authorization", outcome="denied", principal="User:\u212aate", resource="cluster"),
+                dict(event="authentication", proof="tls"),
+                dict(operation="Access/AlterAccess", outcome="success", principal="User:admin", resource="user:bob"),
+                dict(operation="kafka/CreateTopics", outcome="success", principal="User:bob", resource="topic:t"),
+                dict(operation="kafka/CreateTopics", outcome="denied", principal="User:bob", resource="topic:u"),
+                dict(operation="Admin/DeleteTopic", outcome="success", principal="User:bob", resource="topic:t")):
+            eventually(f"the audit log has {fields}", lambda: cluster.audit(**fields))
+        eventually("each guess has its line", lambda: len(cluster.audit(user="alice")) == len(statuses))
+        assert not re.search("guess-|-password|a-secret-of", json.dumps(cluster.audit()))
+        assert "TLS handshake failed" in cluster.log(1) and "chmod 600" not in cluster.log()
+
+        subprocess.run([binary, "storage", "create-secret", "new"], check=True, stdout=subprocess.DEVNULL)
+        assert os.stat("new").st_mode & 0o777 == 0o600 and len(Path("new").read_text()) == 65
+        assert subprocess.run([binary, "storage", "create-secret", "new"], capture_output=True).returncode == 1
+        os.chmod("secret", 0o644)
+        cluster.restart(3)
+        assert "chmod 600" in cluster.log(3) and challenge(3) == challenge(1)
+
+
 def denials_can_be_logged_only(binary):
     with SecuredCluster(binary, authorization="log") as cluster:
         cluster.run("topic create t")

@@ -91,6 +91,7 @@ class SecuredCluster:
         certify("ca", "/CN=authority", None)
         certify("node", "/CN=node")
         certify("admin", "/O=Example/CN=Admin")
+        Path("secret").touch(0o600)
         Path("secret").write_text("a-secret-of-this-cluster\n")
         self.issuer = Issuer()
         ports = free_ports()
@@ -105,9 +106,10 @@ class SecuredCluster:
                 "ssl.certificate.location": "node.pem", "ssl.key.location": "node.key",
                 "ssl.ca.location": "ca.pem", "ssl.client.auth": "requested",
                 "ssl.principal.mapping.rules": "RULE:CN=([^,]*).*/$1/L", "cluster.secret.file": "secret",
+                "audit.log.file": f"{node}.audit",
                 "authorization": "enforce", "super.users": "User:admin", "offsets.topic.num.partitions": 3,
                 "sasl.oauthbearer.jwks.endpoint.url": self.issuer.address,
-                "sasl.oauthbearer.jwks.ca.location": "ca.pem", "sasl.oauthbearer.expected.audience": "millrace",
+                "sasl.oauthbearer.jwks.ca.location": "ca.pem", "sasl.oauthbearer.expected.audience": "kafka, millrace",
             } | settings
             Path(f"{node}.properties").write_text("".join(f"{key}={value}\n" for key, value in values.items()))
             subprocess.run(
@@ -146,6 +148,11 @@ class SecuredCluster:
 
     def log(self, *nodes):
         return "".join(Path(f"{node}.log").read_text() for node in nodes or self.nodes)
+
+    def audit(self, **fields):
+        """The lines of all audit logs that have these fields."""
+        lines = [line for node in self.nodes for line in Path(f"{node}.audit").read_text().split("\n")[:-1]]
+        return [event for event in map(json.loads, lines) if fields.items() <= event.items()]
 
     def address(self, listener, node=1):
         return f"{HOST}:{self.ports[node][listener]}"

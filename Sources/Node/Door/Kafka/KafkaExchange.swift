@@ -4,6 +4,7 @@ internal import KafkaWire
 internal import NIOCore
 internal import Port
 internal import RPC
+internal import Synchronization
 internal import Telemetry
 
 /// One request on a connection, until its answer has its turn.
@@ -44,6 +45,10 @@ final class KafkaExchange: @unchecked Sendable {
     var onRevocationCheck: (() -> Void)?
     /// What the request depends on, once it has begun.
     private(set) var grants: Grants?
+    /// Called once with the `Response`, or with `nil` if the exchange ends without one.
+    ///
+    /// A lock, so that it does not matter on which thread a handler starts and responds.
+    let onOutcome = Mutex<(@Sendable ((any Sendable)?) -> Void)?>(nil)
 
     /// How long the call has only waited for new records; that is no time that it took.
     var idleTime = Duration.zero
@@ -163,6 +168,7 @@ final class KafkaExchange: @unchecked Sendable {
         }
         onCancel = nil
         onRevocationCheck = nil
+        onOutcome.withLock { $0.take() }?(nil)
         measure()
         connection.exchangeEnded()
     }
@@ -185,6 +191,7 @@ final class KafkaExchange: @unchecked Sendable {
         phase = .ended(.silence)
         self.onCancel = nil
         onRevocationCheck = nil
+        onOutcome.withLock { $0.take() }?(nil)
         onCancel?()
     }
 }
@@ -201,6 +208,7 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
     ///
     /// - Parameter owners: are kept until the bytes are with the socket, or will never be.
     func respond(_ response: API.Response, holding owners: [MemoryBudget.Share] = []) {
+        exchange.onOutcome.withLock { $0.take() }?(response)
         let frame = API.frame(
             response, version: version, correlationID: exchange.header.correlationID)
         let size = frame.reduce(0) { $0 + $1.readableBytes }

@@ -70,6 +70,7 @@ struct KafkaRoutes: Sendable {
         invariant(
             versions.clamped(to: api.versions) == versions,
             "\(api) can't be read in all of \(versions)")
+        let handler = Self.auditing(handler)
         routes[api.key] = KafkaRoute(
             name: "\(api)", number: routes[api.key]?.number ?? routes.count + 1, versions: versions,
             maxRequestBytes: maxRequestBytes,

@@ -34,6 +34,8 @@ final class KafkaSignIn {
         self.security = security
     }
 
+    var audit: AuditLog { authenticator.audit }
+
     /// Whether the client has yet to sign in.
     var isOwed: Bool { authenticator.mustSignIn(caller) }
 
@@ -53,7 +55,10 @@ final class KafkaSignIn {
         switch key {
         case Kafka.ApiVersions.key, Kafka.SaslHandshake.key, Kafka.SaslAuthenticate.key: return nil
         default:
-            guard case .settled = phase, !isOwed else { return "the client has not signed in" }
+            guard case .settled = phase, !isOwed else {
+                audit.credentialsMissing(caller, for: "kafka/\(key)")
+                return "the client has not signed in"
+            }
             return isCurrent ? nil : "the password or token holds no longer"
         }
     }
@@ -64,20 +69,30 @@ final class KafkaSignIn {
             call.respond(call.exchange.signIn.choose(request.mechanism, version: call.version))
         }
         routes.serve(Kafka.SaslAuthenticate.self, 0...2, maxRequestBytes: maxRequestBytes) {
-            request, call in
-            let signIn = call.exchange.signIn
-            do throws(Failure) {
-                let answer = try signIn.step(String(buffer: request.authBytes))
-                call.respond(
-                    .init(
-                        authBytes: ByteBuffer(string: answer),
-                        sessionLifetimeMilliseconds: signIn.lifetime))
-            } catch {
-                signIn.phase = .failed
-                // Clients take every error here for final, and a lost connection for a reason to try again.
-                if error.isRetriable { return call.hangUp(because: error.message) }
-                call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
+            request, call in authenticate(String(buffer: request.authBytes), call)
+        }
+    }
+
+    private static func authenticate(_ message: String, _ call: KafkaCall<Kafka.SaslAuthenticate>) {
+        let signIn = call.exchange.signIn
+        do throws(Failure) {
+            let answer = try signIn.step(message)
+            call.respond(
+                .init(
+                    authBytes: ByteBuffer(string: answer),
+                    sessionLifetimeMilliseconds: signIn.lifetime))
+        } catch {
+            if let delay = error.retryDelayMilliseconds {
+                let retry = call.eventLoop.scheduleTask(in: .milliseconds(Int64(delay))) {
+                    authenticate(message, call)
+                }
+                call.exchange.onCancel = { retry.cancel() }
+                return
             }
+            signIn.phase = .failed
+            // Clients take every error here for final, and a lost connection for a reason to try again.
+            if error.isRetriable { return call.hangUp(because: error.message) }
+            call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
         }
     }
 
@@ -96,6 +111,11 @@ final class KafkaSignIn {
         let error: ErrorCode? =
             version == 0
             ? .unsupportedVersion : offered.contains(mechanism) ? nil : .unsupportedSaslMechanism
+        if let error {
+            audit.authenticationFailed(
+                caller, by: "none",
+                "SaslHandshake for '\(mechanism.shortened)' has failed: \(error.name)")
+        }
         phase = error == nil ? .chosen(mechanism: mechanism) : .failed
         return .init(error: error, mechanisms: offered)
     }
@@ -104,13 +124,13 @@ final class KafkaSignIn {
     private func step(_ message: String) throws(Failure) -> String {
         switch phase {
         case .settled, .failed:
-            throw Failure(.illegalSaslState, "SaslHandshake comes before SaslAuthenticate")
+            throw audited(.illegalSaslState, "SaslHandshake comes before SaslAuthenticate")
         case .chosen("PLAIN"):
             // RFC 4616: whom to act for, the user, and the password.
-            let fields = message.split(separator: "\0", omittingEmptySubsequences: false).map(
-                String.init)
-            guard fields.count == 3, fields[0].isEmpty || fields[0] == fields[1] else {
-                throw Failure(.saslAuthenticationFailed, "this is no message of PLAIN for one user")
+            let fields = message.fields(separatedBy: "\0")
+            guard fields.count == 3, fields[0].isEmpty || fields[0].hasSameBytes(as: fields[1])
+            else {
+                throw audited(.saslAuthenticationFailed, "this is no message of PLAIN for one user")
             }
             try settle(as: try authenticator.identify(caller, user: fields[1], password: fields[2]))
             return ""
@@ -124,7 +144,7 @@ final class KafkaSignIn {
             return ""
         case .chosen(let name):
             let challenge = try authenticator.challenge(
-                try ScramMechanism(name: name), first: message)
+                caller, try ScramMechanism(name: name), first: message)
             phase = .challenged(challenge)
             return challenge.message
         case .challenged(let challenge):
@@ -135,9 +155,13 @@ final class KafkaSignIn {
         }
     }
 
+    private func audited(_ code: ErrorCode, _ message: String) -> Failure {
+        authenticator.audited(Failure(code, message), of: caller, by: "none")
+    }
+
     private func settle(as known: Caller) throws(Failure) {
         guard !hasSignedIn || known.principal == caller.principal else {
-            throw Failure(
+            throw audited(
                 .saslAuthenticationFailed, "a connection can't change its user; open another one")
         }
         (caller, phase, hasSignedIn) = (known, .settled, true)

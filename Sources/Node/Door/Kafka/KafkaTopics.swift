@@ -75,7 +75,7 @@ struct KafkaTopics: Sendable {
             .prefix(Self.mostAtOnce)
         for name in missing {
             do {
-                try await admin.services.cluster.createTopic(NewTopic(name: name), for: caller)
+                try await admin.services.cluster.createTopicAutomatically(name, for: caller)
             } catch {
                 let failure = Failure(error)
                 // Somebody else has asked for it, too.

@@ -101,7 +101,8 @@ extension RuleFilter {
             : fits(patternTypeFilter, scope.patternType)
                 && fits(resourceNameFilter, scope.resource.name)
         return isInScope && fits(resourceTypeFilter, scope.resource.kind.rawValue)
-            && fits(principalFilter, rule.principal) && fits(hostFilter, rule.host)
+            && principalFilter?.hasSameBytes(as: rule.principal) != false
+            && fits(hostFilter, rule.host)
             && fits(operation, rule.operation.rawValue) && fits(permissionType, rule.permissionType)
     }
 }
@@ -113,7 +114,7 @@ extension AccessRule.Scope {
 extension AccessRule {
     fileprivate var permissionType: Int8 { denies ? RuleCode.deny : RuleCode.allow }
 
-    fileprivate init(_ rule: Kafka.CreateAcls.Request.Rule) throws(Failure) {
+    init(_ rule: Kafka.CreateAcls.Request.Rule) throws(Failure) {
         guard let kind = AccessResource.Kind(rawValue: rule.resourceType),
             let operation = AccessOperation(rawValue: rule.operation),
             [RuleCode.literal, RuleCode.prefixed].contains(rule.resourcePatternType),

@@ -1,6 +1,5 @@
 internal import Access
 internal import Essentials
-internal import HashTreeCollections
 internal import Identity
 internal import KafkaWire
 internal import Metadata
@@ -17,21 +16,23 @@ extension KafkaAdmin {
                 return .init(error: error.kafkaCode, errorMessage: error.message)
             }
             let known = image.access.credentials
-            let named = (request.users ?? []).map(\.name).withoutRepetition { $0 }
+            let named = (request.users ?? []).map(\.name).withoutRepetition { Principal(name: $0) }
             return .init(
-                results: (named.isEmpty ? known.keys.sorted() : named).map { .init($0, known[$0]) })
+                results: (named.isEmpty ? known.sorted.map(\.user) : named).map {
+                    .init($0, known[$0])
+                })
         }
         routes.answer(Kafka.AlterUserScramCredentials.self, 0...0) { request, context in
-            let deletions = Dictionary(grouping: request.deletions, by: \.name)
-            let additions = Dictionary(grouping: request.additions, by: \.name)
+            let deletions = Dictionary(grouping: request.deletions) { Principal(name: $0.name) }
+            let additions = Dictionary(grouping: request.additions) { Principal(name: $0.name) }
             let users = Set(deletions.keys).union(additions.keys).sorted()
             let failures = await alterAccess(users, as: .alterCluster, for: context.caller) {
                 user throws(Failure) in
-                try changes(of: user, deletions[user] ?? [], additions[user] ?? [])
+                try changes(of: user.name, deletions[user] ?? [], additions[user] ?? [])
             }
             return .init(
                 results: zip(users, failures).map {
-                    .init(user: $0, error: $1?.kafkaCode, errorMessage: $1?.message)
+                    .init(user: $0.name, error: $1?.kafkaCode, errorMessage: $1?.message)
                 })
         }
     }

@@ -1,0 +1,62 @@
+internal import Access
+internal import Configuration
+internal import Essentials
+
+/// Writes the changes of one administrative request to the audit log, one line for each resource.
+struct ChangeAudit {
+    let file: AuditFile
+    let caller: Caller
+    /// The method or API, such as `Admin/DeleteTopic` or `kafka/DeleteTopics`.
+    let operation: String
+    /// The request says that another node has passed it on, whose audit log names the client.
+    var isForwarded = false
+    /// Why the whole request has failed.
+    var failure: Failure?
+
+    /// The failure of a request whose client is gone before it has ended.
+    static let abandoned = Failure(.networkException, "the client has left before the response")
+
+    /// - Parameters:
+    ///   - resource: such as `topic:orders`.
+    ///   - details: must hold no secret.
+    ///   - errors: of the resource, or of each of its partitions.
+    func record(
+        _ resource: @autoclosure () -> String, _ details: @autoclosure () -> String = "",
+        errors: [ErrorCode?] = []
+    ) {
+        let codes = errors.compactMap { $0 } + [failure?.code].compactMap { $0 }
+        let outcome: AuditFile.Outcome =
+            if codes.isEmpty, failure == nil {
+                .success
+            } else if failure == nil, codes.count < errors.count {
+                .partial
+            } else if codes.contains(where: { Failure($0, "").status == .permissionDenied }) {
+                .denied
+            } else if codes.contains(.requestTimedOut) || codes.contains(.networkException) {
+                failure?.isUnprocessed == true ? .failure : .unknown
+            } else {
+                .failure
+            }
+        file.write(.change, outcome, of: caller) {
+            let details = details()
+            // Messages of errors are left out: they may repeat a part of the request, and so a secret.
+            let names = Set(codes.map(\.name)).sorted().joined(separator: ",")
+            return [
+                "operation": operation, "resource": resource(),
+                "details": details.isEmpty ? nil : details,
+                "error": names.isEmpty ? failure?.status.name : names,
+                "forwarded": isForwarded ? "true" : nil,
+            ]
+        }
+    }
+
+    static func topic(_ name: String) -> String { AccessResource.topic(name).auditName }
+    static func group(_ name: String) -> String { AccessResource.group(name).auditName }
+    static func user(_ name: String) -> String { "user:" + name.shortened }
+
+    /// A config and its value, which is hidden unless the config is one of ours; none of those is a secret.
+    static func config(_ name: String, _ value: String?) -> String {
+        let isKnown = ConfigDefinition.named(name) != nil || name.hasPrefix("share.")
+        return name.shortened + (value.map { isKnown ? "=" + $0 : "=(hidden)" } ?? "")
+    }
+}

@@ -1,0 +1,71 @@
+import Essentials
+import NIOCore
+import NIOPosix
+import Port
+import Synchronization
+import Testing
+
+@testable import RPC
+
+@Suite struct DeferredAuthenticationTests {
+    /// Queues the first attempts, and then accepts the header `right`.
+    private final class Queueing: CallerCheck {
+        let waits: Mutex<Int>
+
+        init(waits: Int) { self.waits = Mutex(waits) }
+
+        func identify(_ caller: Caller, authorization: String) throws(Failure) -> Caller {
+            let isQueued = waits.withLock { waits in
+                waits -= 1
+                return waits >= 0
+            }
+            if isQueued {
+                var failure = Failure(.throttlingQuotaExceeded, "queued")
+                failure.retryDelayMilliseconds = 5
+                throw failure
+            }
+            guard authorization == "right" else {
+                throw Failure(.saslAuthenticationFailed, "wrong")
+            }
+            return caller
+        }
+
+        func isCurrent(_ caller: Caller) -> Bool { true }
+        func admit(_ caller: Caller, to path: String) throws(Failure) {}
+        func isUnauthenticated(_ caller: Caller) -> Bool { false }
+        func isNodeMethod(_ path: String) -> Bool { false }
+    }
+
+    /// Returns the size of the echo, or the name of the error.
+    private func echo(bytes: Int, as header: String, waits: Int) async throws -> String {
+        let group = MultiThreadedEventLoopGroup.singleton
+        let door = RPCDoor(
+            .echo, limits: RPCLimits(), callers: Queueing(waits: waits), logger: Fixture.logger)
+        let server = try await Listener.start(
+            host: "127.0.0.1", port: 0, doors: [door], group: group, logger: Fixture.logger)
+        let client = RPCClient(
+            host: "127.0.0.1", port: server.port, eventLoop: group.next(), logger: Fixture.logger)
+        let result = await withCheckedContinuation { continuation in
+            client.unary(
+                "/test/Echo", [ByteBuffer(repeating: 7, count: bytes)],
+                headers: [("authorization", header)], timeout: .seconds(60)
+            ) { continuation.resume(returning: $0) }
+        }
+        client.close()
+        await server.stop(grace: .zero)
+        switch result {
+        case .success(let answer): return "\(answer.readableBytes)"
+        case .failure(let failure): return failure.code?.name ?? ""
+        }
+    }
+
+    @Test func aQueuedCallIsServedOrRefusedWhenItsTurnComes() async throws {
+        #expect(try await echo(bytes: 40_000, as: "right", waits: 5) == "40000")
+        #expect(try await echo(bytes: 10, as: "wrong", waits: 5) == "SASL_AUTHENTICATION_FAILED")
+    }
+
+    @Test func aLargeRequestIsNotKeptWhileItsCallerIsUnknown() async throws {
+        #expect(
+            try await echo(bytes: 200_000, as: "right", waits: .max) == "THROTTLING_QUOTA_EXCEEDED")
+    }
+}
