@@ -39,6 +39,7 @@ let package = Package(
         .systemLibrary(name: "CZstd", pkgConfig: "libzstd"),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4"),
         .systemLibrary(name: "CSnappy", pkgConfig: "snappy"),
+        .systemLibrary(name: "CCrypto", pkgConfig: "libcrypto"),
         .target(name: "CCRC32C"),
         .target(name: "Essentials", swiftSettings: settings),
         .target(name: "Configuration", dependencies: ["Essentials"], swiftSettings: settings),
@@ -71,6 +72,14 @@ let package = Package(
             name: "Groups",
             dependencies: ["Coordination", "Essentials", "Protocol", protobuf, hashTrees, heap],
             swiftSettings: settings),
+        // Only what reads tokens and their keys.
+        .target(
+            name: "Identity", dependencies: ["Essentials", "CCrypto", protobuf],
+            sources: ["Cryptography.swift", "SigningKeys.swift", "TokenRules.swift"],
+            swiftSettings: settings),
+        .target(
+            name: "RPC", dependencies: ["Essentials", nioCore], sources: ["JSONReader.swift"],
+            swiftSettings: settings),
         .target(
             name: "TestSupport", dependencies: ["Storage", "Essentials"], path: "Support",
             swiftSettings: settings),
@@ -78,11 +87,13 @@ let package = Package(
         fuzzer("FuzzCodecs", ["Records", "Essentials", nioCore]),
         fuzzer("FuzzFiles", ["Storage", "Records", "Essentials", nioCore]),
         fuzzer("FuzzGroups", ["Groups", "Coordination", "Essentials"]),
+        fuzzer("FuzzJSON", ["RPC", "Essentials", nioCore]),
         fuzzer("FuzzKafkaWire", ["KafkaWire", "Essentials", nioCore]),
         fuzzer("FuzzLog", ["Storage", "Records", "Essentials", "TestSupport", nioCore]),
         fuzzer("FuzzSearch", ["Records", "Essentials", nioCore]),
         fuzzer(
             "FuzzSnapshots",
             ["Quorum", "Raft", "Storage", "Records", "Essentials", "TestSupport", nioCore]),
+        fuzzer("FuzzTokens", ["Identity", "Essentials"]),
     ]
 )
