@@ -84,10 +84,10 @@ class Issuer:
 
 
 class SecuredCluster:
-    """One controller and three brokers in the current directory; nodes use the listener SSL."""
+    """One controller and, by default, three brokers in the current directory; nodes use the listener SSL."""
 
-    def __init__(self, binary, **settings):
-        self.binary, self.nodes, self.commands = binary, {}, []
+    def __init__(self, binary, brokers=BROKERS, **settings):
+        self.binary, self.brokers, self.nodes, self.commands = binary, brokers, {}, []
         certify("ca", "/CN=authority", None)
         certify("node", "/CN=node")
         certify("admin", "/O=Example/CN=Admin")
@@ -97,7 +97,7 @@ class SecuredCluster:
         ports = free_ports()
         self.ports = {
             node: {name: next(ports) for name in ("SSL", "SASL_SSL", "PLAINTEXT")}
-            for node in [CONTROLLER, *BROKERS]}
+            for node in [CONTROLLER, *brokers]}
         for node, listeners in self.ports.items():
             values = {
                 "node.id": node, "process.roles": self.role(node), "log.dirs": Path(f"data-{node}").resolve(),
@@ -159,7 +159,7 @@ class SecuredCluster:
 
     def begin(self, arguments, user=None, **streams):
         """Starts a command: as a user with a password, or else by the certificate of the super user."""
-        brokers = ",".join(self.address("SASL_SSL" if user else "SSL", node) for node in BROKERS)
+        brokers = ",".join(self.address("SASL_SSL" if user else "SSL", node) for node in self.brokers)
         proof = f"--login {user}" if user else "--cert admin.pem --cert-key admin.key"
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         self.commands.append(subprocess.Popen(
