@@ -3,23 +3,28 @@
 ///
 /// - Returns: `nil` when no known name is near.
 package func nearest(to name: String, among known: some Sequence<String>) -> String? {
-    let limit = 1 + min(name.utf8.count, maxLetters) / 5
-    let close = known.map { (edits: editDistance(name, $0), name: $0) }
-        .filter { $0.edits <= limit && $0.edits < name.utf8.count }
-        .min { ($0.edits, $0.name) < ($1.edits, $1.name) }
+    guard name.utf8.count <= maxLetters else { return nil }
+    let limit = 1 + name.utf8.count / 5
+    // Words whose lengths differ by more than the limit need more edits than that.
+    let close = known.filter { abs($0.utf8.count - name.utf8.count) <= limit }.map {
+        (edits: editDistance(name, $0), name: $0)
+    }
+    .filter { $0.edits <= limit && $0.edits < name.utf8.count }
+    .min { ($0.edits, $0.name) < ($1.edits, $1.name) }
     if let close { return close.name }
     guard name.utf8.count > 2 else { return nil }
-    return known.filter { $0.lowercased().hasPrefix(name.lowercased()) }
+    let start = name.lowercased()
+    return known.filter { $0.lowercased().hasPrefix(start) }
         .min { ($0.utf8.count, $0) < ($1.utf8.count, $1) }
 }
 
-/// Only so many letters count: names come from anyone.
+/// A longer name is untrusted input, and no misspelling of a known one.
 private let maxLetters = 300
 
 /// Insertions, deletions, replacements and swaps of neighbours that turn one word into the other.
 func editDistance(_ left: String, _ right: String) -> Int {
-    let left = Array(left.lowercased().utf8.prefix(maxLetters))
-    let right = Array(right.lowercased().utf8.prefix(maxLetters))
+    let left = Array(left.lowercased().utf8)
+    let right = Array(right.lowercased().utf8)
     var beforeLast: [Int] = []
     var last = Array(0...right.count)
     for row in left.indices {

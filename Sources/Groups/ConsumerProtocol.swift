@@ -23,8 +23,8 @@ enum ConsumerProtocol {
         init(_ bytes: [UInt8]) throws(Failure) {
             var reader = BigEndianReader(bytes)
             let version = try reader.read(Int16.self)
-            for _ in 0..<(try reader.readCount(minSize: 2)) {
-                topics.append(try reader.readString())
+            for _ in 0..<(try reader.readTopicCount(minSize: 2)) {
+                topics.append(try reader.readTopicName())
             }
             _ = try reader.readBytes()
             guard version >= 1, !reader.isAtEnd else { return }
@@ -71,10 +71,27 @@ enum ConsumerProtocol {
 }
 
 extension BigEndianReader {
+    /// A request carries these lists as opaque bytes, so they get its limits only here (X3).
+    fileprivate mutating func readTopicCount(minSize: Int) throws(Failure) -> Int {
+        let count = try readCount(minSize: minSize)
+        guard count <= RequestCost.maxElements else {
+            throw Failure(.corruptMessage, "\(RequestCost.Refusal.tooManyElements)")
+        }
+        return count
+    }
+
+    fileprivate mutating func readTopicName() throws(Failure) -> String {
+        let name = try readString()
+        guard name.isCheapToCompare else {
+            throw Failure(.corruptMessage, "\(RequestCost.Refusal.tooManyCombiningMarks)")
+        }
+        return name
+    }
+
     fileprivate mutating func readPartitions() throws(Failure) -> [ConsumerProtocol.Partitions] {
         var all: [ConsumerProtocol.Partitions] = []
-        for _ in 0..<(try readCount(minSize: 6)) {
-            var partitions = ConsumerProtocol.Partitions(topic: try readString(), numbers: [])
+        for _ in 0..<(try readTopicCount(minSize: 6)) {
+            var partitions = ConsumerProtocol.Partitions(topic: try readTopicName(), numbers: [])
             for _ in 0..<(try readCount(minSize: 4)) {
                 partitions.numbers.append(try read(Int32.self))
             }

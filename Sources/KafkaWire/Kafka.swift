@@ -1,3 +1,5 @@
+package import Essentials
+
 /// What clients and brokers say to each other in Kafka's protocol: a type for each API, and within it the
 /// `Request` and the `Response` with the fields of all versions.
 ///
@@ -33,6 +35,6 @@ package enum KafkaWireError: Error, Equatable {
     case malformedNumber
     /// Nothing stands where something has to be.
     case unexpectedNull
-    /// The lists of the message have more elements than anybody needs: see `KafkaReader.maxElements` and `maxIntegers`.
-    case tooManyElements
+    /// The request exceeds a limit.
+    case refused(RequestCost.Refusal)
 }

@@ -1,3 +1,4 @@
+internal import Essentials
 package import NIOCore
 
 /// What every request begins with, whatever its API and version.
@@ -54,7 +55,27 @@ extension KafkaAPI {
     package static func request(
         from body: ByteBuffer, version: Int16
     ) throws(KafkaWireError) -> Request {
-        var reader = KafkaReader(body, version: version, isFlexible: isFlexible(version))
+        var reader = KafkaReader(
+            body, version: version, isFlexible: isFlexible(version), cost: RequestCost())
+        return try request(from: &reader)
+    }
+
+    /// Reads a request for its handler, with placeholders for the names that no topic can have.
+    ///
+    /// - Parameter charge: counts bytes against the memory budget; see `RequestCost`.
+    /// - Returns: the request, the placeholders to pass to `frame`, and the memory that handling it takes.
+    package static func request(
+        from body: ByteBuffer, version: Int16, charge: @escaping (Int) -> Bool
+    ) throws(KafkaWireError) -> (request: Request, placeholders: TopicPlaceholders, bytes: Int) {
+        var reader = KafkaReader(
+            body, version: version, isFlexible: isFlexible(version),
+            cost: RequestCost(charge: charge))
+        reader.placeholders = TopicPlaceholders()
+        let request = try request(from: &reader)
+        return (request, reader.placeholders ?? TopicPlaceholders(), reader.cost?.bytes ?? 0)
+    }
+
+    private static func request(from reader: inout KafkaReader) throws(KafkaWireError) -> Request {
         // They belong to the header, which does not know which versions have them.
         try reader.skipTaggedFields()
         return try Request(from: &reader)
@@ -64,9 +85,11 @@ extension KafkaAPI {
     ///
     /// - Parameter version: that of the request.
     package static func frame(
-        _ response: Response, version: Int16, correlationID: Int32
+        _ response: Response, version: Int16, correlationID: Int32,
+        restoring placeholders: TopicPlaceholders = TopicPlaceholders()
     ) -> [ByteBuffer] {
         var writer = KafkaWriter(version: version, isFlexible: isFlexible(version))
+        writer.placeholders = placeholders
         writer.integer(correlationID)
         if hasFlexibleResponseHeader(version) { writer.taggedFields(0) }
         response.write(to: &writer)

@@ -7,23 +7,16 @@ package import NIOCore
 /// read, not for what is announced. Bytes that follow the last field are left alone, as Kafka does: librdkafka
 /// sends three of them when it asks for all topics.
 package struct KafkaReader {
-    /// The most elements that all lists of structs and strings in one message have together.
-    ///
-    /// An empty element takes up to a hundred times as much memory as its few bytes. The largest cluster has about as
-    /// many partitions.
-    package static let maxElements = 1 << 18
-    /// The most elements that all lists of integers in one message have together.
-    ///
-    /// Most of them name a partition, and each of those is worked on and answered.
-    package static let maxIntegers = 1 << 20
-
     package let version: Int16
     private let isFlexible: Bool
     private var buffer: ByteBuffer
-    private var elementsLeft = maxElements
-    private var integersLeft = maxIntegers
+    /// What a request has cost so far; `nil` for a response, which has no limits.
+    private(set) var cost: RequestCost?
+    /// The names that `topicName` has replaced; `nil` to keep all names as they are.
+    var placeholders: TopicPlaceholders?
 
-    package init(_ buffer: ByteBuffer, version: Int16, isFlexible: Bool) {
+    package init(_ buffer: ByteBuffer, version: Int16, isFlexible: Bool, cost: RequestCost? = nil) {
+        self.cost = cost
         self.buffer = buffer
         self.version = version
         self.isFlexible = isFlexible
@@ -55,13 +48,25 @@ package struct KafkaReader {
 
     package mutating func nullableString() throws(KafkaWireError) -> String? {
         guard let length = try length(Int16.self) else { return nil }
+        guard cost == nil || length <= RequestCost.maxStringBytes else {
+            throw .refused(.stringTooLong)
+        }
         guard let value = buffer.readString(length: length) else { throw .truncated }
+        try count { cost throws(RequestCost.Refusal) in try cost.add(string: value) }
         return value
+    }
+
+    /// The name of a topic that has a list of partitions.
+    package mutating func topicName() throws(KafkaWireError) -> String {
+        let name = try string()
+        return placeholders?.substitute(name) ?? name
     }
 
     /// A part of the buffer that the message was received in, and not a copy.
     package mutating func bytes() throws(KafkaWireError) -> ByteBuffer {
         guard let value = try nullableRecords() else { throw .unexpectedNull }
+        // Handlers copy them, unlike records.
+        try count { cost throws(RequestCost.Refusal) in try cost.add(bytes: value.readableBytes) }
         return value
     }
 
@@ -120,8 +125,7 @@ package struct KafkaReader {
     {
         guard let count = try length(Int32.self) else { return nil }
         guard count <= buffer.readableBytes / MemoryLayout<Element>.size else { throw .truncated }
-        integersLeft -= count
-        guard integersLeft >= 0 else { throw .tooManyElements }
+        try self.count { cost throws(RequestCost.Refusal) in try cost.add(integers: count) }
         var values: [Element] = []
         values.reserveCapacity(count)
         for _ in 0..<count { values.append(try integer()) }
@@ -130,9 +134,20 @@ package struct KafkaReader {
 
     private mutating func elementCount() throws(KafkaWireError) -> Int? {
         guard let count = try length(Int32.self) else { return nil }
-        elementsLeft -= count
-        guard elementsLeft >= 0 else { throw .tooManyElements }
+        try self.count { cost throws(RequestCost.Refusal) in try cost.add(elements: count) }
         return count
+    }
+
+    private mutating func count(
+        _ add: (inout RequestCost) throws(RequestCost.Refusal) -> Void
+    ) throws(KafkaWireError) {
+        guard var counted = cost.take() else { return }
+        defer { cost = counted }
+        do {
+            try add(&counted)
+        } catch {
+            throw .refused(error)
+        }
     }
 
     // MARK: Tagged fields
@@ -157,6 +172,7 @@ package struct KafkaReader {
         buffer.moveReaderIndex(to: fields.end)
         guard fields.left > 0 else { return nil }
         fields.left -= 1
+        try count { cost throws(RequestCost.Refusal) in try cost.add(fields: 1) }
         let tag = try unsignedVarint()
         let length = try unsignedVarint()
         guard length <= buffer.readableBytes else { throw .truncated }

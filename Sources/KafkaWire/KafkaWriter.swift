@@ -18,6 +18,9 @@ package struct KafkaWriter {
     private let isFlexible: Bool
     private var buffer: ByteBuffer
     private var insertions: [Insertion] = []
+    private var errorMessages = ErrorMessageBudget()
+    /// The names that the request's reader has replaced.
+    var placeholders = TopicPlaceholders()
 
     package init(version: Int16, isFlexible: Bool) {
         self.version = version
@@ -58,6 +61,15 @@ package struct KafkaWriter {
     package mutating func error(_ value: ErrorCode?) { buffer.writeInteger(value?.rawValue ?? 0) }
 
     package mutating func string(_ value: String) { nullableString(value) }
+
+    /// The name of a topic that has a list of partitions.
+    package mutating func topicName(_ value: String) { string(placeholders.restore(value)) }
+
+    /// Null if the response has too many messages; clients then show their own text for the error code.
+    package mutating func errorMessage(_ value: String?) {
+        let isAdmitted = errorMessages.admits(value ?? "")
+        nullableString(isAdmitted ? value : nil)
+    }
 
     /// Versions that are not flexible take no more than 32,767 bytes, so that the rest of a longer text is left out.
     package mutating func nullableString(_ value: String?) {

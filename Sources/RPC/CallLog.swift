@@ -64,7 +64,9 @@ package final class CallLog: Sendable {
         _ method: String, _ caller: Caller, _ trace: TraceContext?
     ) -> Logger.Metadata {
         var metadata: Logger.Metadata = ["method": "\(method)", "peer": "\(caller.address)"]
-        if let client = caller.clientID { metadata["client"] = "\(client)" }
+        if let client = caller.clientID {
+            metadata["client"] = "\(String(decoding: client.utf8.prefix(256), as: UTF8.self))"
+        }
         if let trace { metadata["trace"] = "\(trace.traceID)" }
         return metadata
     }

@@ -16,6 +16,8 @@ package struct JSONReader {
 
     /// The most objects and arrays inside each other.
     package static let maxDepth = 100
+    /// The longest name of a member that `readObject` accepts.
+    private static let maxNameBytes = 1_024
 
     private let text: ByteBuffer
     /// Those of `text`; valid as long as `read` runs.
@@ -76,8 +78,12 @@ package struct JSONReader {
     ) throws(Failure) {
         guard try peek() == .object else { throw syntaxError("an object is missing") }
         try readItems(until: UInt8(ascii: "}")) { reader throws(Failure) in
-            let name = String(buffer: try reader.readName())
-            try member(&reader, name)
+            let name = try reader.readName()
+            // Callers compare and quote names.
+            guard name.readableBytes <= Self.maxNameBytes else {
+                throw reader.syntaxError("a name is longer than \(Self.maxNameBytes) bytes")
+            }
+            try member(&reader, String(buffer: name))
         }
     }
 

@@ -10,7 +10,7 @@ package enum PayloadEncoding: Sendable, Hashable {
 }
 
 extension PayloadEncoding {
-    /// Reads a request.
+    /// Reads a message from a trusted peer; `decodeRequest` has limits for requests.
     ///
     /// - Throws: `invalidArgument` that names the field or position at fault.
     package func decode<M: Message>(_ type: M.Type, from bytes: ByteBuffer) throws(Failure) -> M {

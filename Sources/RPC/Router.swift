@@ -98,6 +98,11 @@ package struct Router: Sendable {
     ) {
         register(path, maxRequestBytes: Self.smallRequest) { call in
             let bytes = call.request
+            do throws(Failure) {
+                try call.encoding.scan(Request.self, in: bytes, cost: call.requestCost)
+            } catch {
+                return call.fail(error)
+            }
             let context = CallContext(call)
             let task = Task {
                 let result = await Result {

@@ -110,7 +110,7 @@ package final class ServerCall: @unchecked Sendable {
     ///
     /// - Throws: `invalidArgument`, to be passed on to `fail`.
     package func decode<M: Message>(_ type: M.Type = M.self) throws(Failure) -> M {
-        try encoding.decode(type, from: request)
+        try encoding.decodeRequest(type, from: request, cost: requestCost)
     }
 
     // MARK: Unary

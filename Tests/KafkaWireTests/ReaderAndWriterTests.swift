@@ -79,18 +79,18 @@ import Testing
             body.writeInteger(UInt8(0))
             return try Kafka.ListGroups.request(from: body, version: 5)
         }
-        let half = KafkaReader.maxElements / 2
+        let half = RequestCost.maxElements / 2
         #expect(try request([half, half]).typesFilter.count == half)
-        #expect(throws: KafkaWireError.tooManyElements) { try request([half, half + 1]) }
+        #expect(throws: KafkaWireError.refused(.tooManyElements)) { try request([half, half + 1]) }
     }
 
     @Test func listsOfIntegersHaveABoundedNumberOfElementsInAll() throws {
         var bytes = ByteBuffer()
-        for count in [1, KafkaReader.maxIntegers] {
+        for count in [1, RequestCost.maxScalars] {
             bytes.writeInteger(Int32(count))
             bytes.writeRepeatingByte(0, count: 4 * count)
         }
-        var reader = KafkaReader(bytes, version: 0, isFlexible: false)
+        var reader = KafkaReader(bytes, version: 0, isFlexible: false, cost: RequestCost())
         let first: [Int32] = try reader.integers()
         #expect(first == [0])
         var refusal: KafkaWireError?
@@ -99,7 +99,7 @@ import Testing
         } catch {
             refusal = error
         }
-        #expect(refusal == KafkaWireError.tooManyElements)
+        #expect(refusal == KafkaWireError.refused(.tooManyElements))
     }
 
     @Test func anAnnouncedLengthTakesNoMemory() {

@@ -155,7 +155,7 @@ extension Kafka {
                 package func write(to writer: inout KafkaWriter) {
                     writer.string(user)
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.taggedFields(0)
                 }
             }

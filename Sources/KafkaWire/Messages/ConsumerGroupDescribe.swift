@@ -110,7 +110,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.string(groupID)
                     writer.string(groupState)
                     writer.integer(groupEpoch)
@@ -231,14 +231,14 @@ extension Kafka {
                             package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                                 self.init()
                                 topicID = try reader.id()
-                                name = try reader.string()
+                                name = try reader.topicName()
                                 partitions = try reader.integers()
                                 try reader.skipTaggedFields()
                             }
 
                             package func write(to writer: inout KafkaWriter) {
                                 writer.id(topicID)
-                                writer.string(name)
+                                writer.topicName(name)
                                 writer.integers(partitions)
                                 writer.taggedFields(0)
                             }

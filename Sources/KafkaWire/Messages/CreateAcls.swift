@@ -128,7 +128,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.taggedFields(0)
                 }
             }

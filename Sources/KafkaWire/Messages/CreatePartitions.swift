@@ -144,7 +144,7 @@ extension Kafka {
                 package func write(to writer: inout KafkaWriter) {
                     writer.string(name)
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.taggedFields(0)
                 }
             }

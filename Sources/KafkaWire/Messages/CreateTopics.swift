@@ -214,7 +214,7 @@ extension Kafka {
                     writer.string(name)
                     if version >= 7 { writer.id(topicID) }
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     if version >= 5 { writer.integer(partitionCount) }
                     if version >= 5 { writer.integer(replicationFactor) }
                     if version >= 5 { writer.nullableStructures(configs) }

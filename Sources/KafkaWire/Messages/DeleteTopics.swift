@@ -127,7 +127,7 @@ extension Kafka {
                     writer.nullableString(version >= 6 ? name : name ?? "")
                     if version >= 6 { writer.id(topicID) }
                     writer.error(error)
-                    if version >= 5 { writer.nullableString(errorMessage) }
+                    if version >= 5 { writer.errorMessage(errorMessage) }
                     writer.taggedFields(0)
                 }
             }

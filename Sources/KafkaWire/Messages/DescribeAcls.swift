@@ -91,7 +91,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 writer.structures(resources)
                 writer.taggedFields(0)
             }

@@ -91,7 +91,7 @@ extension Kafka {
                 let version = writer.version
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 if version >= 1 { writer.integer(endpointType) }
                 writer.string(clusterID)
                 writer.integer(controllerID)

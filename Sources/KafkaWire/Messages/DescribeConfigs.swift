@@ -132,7 +132,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.integer(resourceType)
                     writer.string(resourceName)
                     writer.structures(configs)

@@ -113,7 +113,7 @@ extension Kafka {
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
                     writer.error(error)
-                    if version >= 6 { writer.nullableString(errorMessage) }
+                    if version >= 6 { writer.errorMessage(errorMessage) }
                     writer.string(groupID)
                     writer.string(groupState)
                     writer.string(protocolType)

@@ -44,13 +44,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.structures(partitions)
                     writer.taggedFields(0)
                 }
@@ -109,7 +109,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 let version = writer.version
                 writer.error(error)
-                if version >= 2 { writer.nullableString(errorMessage) }
+                if version >= 2 { writer.errorMessage(errorMessage) }
                 writer.structures(topics)
                 if version >= 2 { writer.structures(nodes) }
                 writer.taggedFields(0)
@@ -129,13 +129,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.structures(partitions)
                     writer.taggedFields(0)
                 }
@@ -188,7 +188,7 @@ extension Kafka {
                         let version = writer.version
                         writer.integer(partition)
                         writer.error(error)
-                        if version >= 2 { writer.nullableString(errorMessage) }
+                        if version >= 2 { writer.errorMessage(errorMessage) }
                         writer.integer(leaderID)
                         writer.integer(leaderEpoch)
                         writer.integer(highWatermark)

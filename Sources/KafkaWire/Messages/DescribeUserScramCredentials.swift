@@ -82,7 +82,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 writer.structures(results)
                 writer.taggedFields(0)
             }
@@ -117,7 +117,7 @@ extension Kafka {
                 package func write(to writer: inout KafkaWriter) {
                     writer.string(user)
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.structures(credentials)
                     writer.taggedFields(0)
                 }

@@ -56,13 +56,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.integers()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.integers(partitions)
                     writer.taggedFields(0)
                 }
@@ -115,13 +115,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.structures(partitions)
                     writer.taggedFields(0)
                 }
@@ -152,7 +152,7 @@ extension Kafka {
                     package func write(to writer: inout KafkaWriter) {
                         writer.integer(partition)
                         writer.error(error)
-                        writer.nullableString(errorMessage)
+                        writer.errorMessage(errorMessage)
                         writer.taggedFields(0)
                     }
                 }

@@ -98,7 +98,7 @@ extension Kafka {
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     let version = reader.version
                     self.init()
-                    if version <= 12 { name = try reader.string() }
+                    if version <= 12 { name = try reader.topicName() }
                     if version >= 13 { topicID = try reader.id() }
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
@@ -106,7 +106,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
-                    if version <= 12 { writer.string(name) }
+                    if version <= 12 { writer.topicName(name) }
                     if version >= 13 { writer.id(topicID) }
                     writer.structures(partitions)
                     writer.taggedFields(0)
@@ -179,7 +179,7 @@ extension Kafka {
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     let version = reader.version
                     self.init()
-                    if version >= 7 && version <= 12 { name = try reader.string() }
+                    if version >= 7 && version <= 12 { name = try reader.topicName() }
                     if version >= 13 { topicID = try reader.id() }
                     partitions = try reader.integers()
                     try reader.skipTaggedFields()
@@ -187,7 +187,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
-                    if version >= 7 && version <= 12 { writer.string(name) }
+                    if version >= 7 && version <= 12 { writer.topicName(name) }
                     if version >= 13 { writer.id(topicID) }
                     writer.integers(partitions)
                     writer.taggedFields(0)
@@ -265,7 +265,7 @@ extension Kafka {
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     let version = reader.version
                     self.init()
-                    if version <= 12 { name = try reader.string() }
+                    if version <= 12 { name = try reader.topicName() }
                     if version >= 13 { topicID = try reader.id() }
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
@@ -273,7 +273,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
-                    if version <= 12 { writer.string(name) }
+                    if version <= 12 { writer.topicName(name) }
                     if version >= 13 { writer.id(topicID) }
                     writer.structures(partitions)
                     writer.taggedFields(0)

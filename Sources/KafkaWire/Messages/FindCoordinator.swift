@@ -88,7 +88,7 @@ extension Kafka {
                 let version = writer.version
                 if version >= 1 { writer.integer(throttleMilliseconds) }
                 if version <= 3 { writer.error(error) }
-                if version >= 1 && version <= 3 { writer.nullableString(errorMessage) }
+                if version >= 1 && version <= 3 { writer.errorMessage(errorMessage) }
                 if version <= 3 { writer.integer(nodeID) }
                 if version <= 3 { writer.string(host) }
                 if version <= 3 { writer.integer(port) }
@@ -137,7 +137,7 @@ extension Kafka {
                     writer.string(host)
                     writer.integer(port)
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.taggedFields(0)
                 }
             }

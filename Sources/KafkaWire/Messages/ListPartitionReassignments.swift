@@ -49,13 +49,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.integers()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.integers(partitions)
                     writer.taggedFields(0)
                 }
@@ -92,7 +92,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 writer.structures(topics)
                 writer.taggedFields(0)
             }
@@ -111,13 +111,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.structures(partitions)
                     writer.taggedFields(0)
                 }

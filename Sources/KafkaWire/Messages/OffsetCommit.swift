@@ -76,7 +76,7 @@ extension Kafka {
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     let version = reader.version
                     self.init()
-                    if version <= 9 { name = try reader.string() }
+                    if version <= 9 { name = try reader.topicName() }
                     if version >= 10 { topicID = try reader.id() }
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
@@ -84,7 +84,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
-                    if version <= 9 { writer.string(name) }
+                    if version <= 9 { writer.topicName(name) }
                     if version >= 10 { writer.id(topicID) }
                     writer.structures(partitions)
                     writer.taggedFields(0)
@@ -175,7 +175,7 @@ extension Kafka {
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     let version = reader.version
                     self.init()
-                    if version <= 9 { name = try reader.string() }
+                    if version <= 9 { name = try reader.topicName() }
                     if version >= 10 { topicID = try reader.id() }
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
@@ -183,7 +183,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
-                    if version <= 9 { writer.string(name) }
+                    if version <= 9 { writer.topicName(name) }
                     if version >= 10 { writer.id(topicID) }
                     writer.structures(partitions)
                     writer.taggedFields(0)

@@ -62,13 +62,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.integers()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.integers(partitions)
                     writer.taggedFields(0)
                 }
@@ -129,7 +129,7 @@ extension Kafka {
                     package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                         let version = reader.version
                         self.init()
-                        if version >= 8 && version <= 9 { name = try reader.string() }
+                        if version >= 8 && version <= 9 { name = try reader.topicName() }
                         if version >= 10 { topicID = try reader.id() }
                         partitions = try reader.integers()
                         try reader.skipTaggedFields()
@@ -137,7 +137,7 @@ extension Kafka {
 
                     package func write(to writer: inout KafkaWriter) {
                         let version = writer.version
-                        if version >= 8 && version <= 9 { writer.string(name) }
+                        if version >= 8 && version <= 9 { writer.topicName(name) }
                         if version >= 10 { writer.id(topicID) }
                         writer.integers(partitions)
                         writer.taggedFields(0)
@@ -197,13 +197,13 @@ extension Kafka {
 
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     self.init()
-                    name = try reader.string()
+                    name = try reader.topicName()
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
                 }
 
                 package func write(to writer: inout KafkaWriter) {
-                    writer.string(name)
+                    writer.topicName(name)
                     writer.structures(partitions)
                     writer.taggedFields(0)
                 }
@@ -300,7 +300,7 @@ extension Kafka {
                     package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                         let version = reader.version
                         self.init()
-                        if version >= 8 && version <= 9 { name = try reader.string() }
+                        if version >= 8 && version <= 9 { name = try reader.topicName() }
                         if version >= 10 { topicID = try reader.id() }
                         partitions = try reader.structures()
                         try reader.skipTaggedFields()
@@ -308,7 +308,7 @@ extension Kafka {
 
                     package func write(to writer: inout KafkaWriter) {
                         let version = writer.version
-                        if version >= 8 && version <= 9 { writer.string(name) }
+                        if version >= 8 && version <= 9 { writer.topicName(name) }
                         if version >= 10 { writer.id(topicID) }
                         writer.structures(partitions)
                         writer.taggedFields(0)

@@ -65,7 +65,7 @@ extension Kafka {
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     let version = reader.version
                     self.init()
-                    if version <= 12 { name = try reader.string() }
+                    if version <= 12 { name = try reader.topicName() }
                     if version >= 13 { topicID = try reader.id() }
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
@@ -73,7 +73,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
-                    if version <= 12 { writer.string(name) }
+                    if version <= 12 { writer.topicName(name) }
                     if version >= 13 { writer.id(topicID) }
                     writer.structures(partitions)
                     writer.taggedFields(0)
@@ -167,7 +167,7 @@ extension Kafka {
                 package init(from reader: inout KafkaReader) throws(KafkaWireError) {
                     let version = reader.version
                     self.init()
-                    if version <= 12 { name = try reader.string() }
+                    if version <= 12 { name = try reader.topicName() }
                     if version >= 13 { topicID = try reader.id() }
                     partitions = try reader.structures()
                     try reader.skipTaggedFields()
@@ -175,7 +175,7 @@ extension Kafka {
 
                 package func write(to writer: inout KafkaWriter) {
                     let version = writer.version
-                    if version <= 12 { writer.string(name) }
+                    if version <= 12 { writer.topicName(name) }
                     if version >= 13 { writer.id(topicID) }
                     writer.structures(partitions)
                     writer.taggedFields(0)
@@ -241,7 +241,7 @@ extension Kafka {
                         writer.integer(logAppendTime)
                         if version >= 5 { writer.integer(logStartOffset) }
                         if version >= 8 { writer.structures(recordErrors) }
-                        if version >= 8 { writer.nullableString(errorMessage) }
+                        if version >= 8 { writer.errorMessage(errorMessage) }
                         let hasCurrentLeader = version >= 10 && currentLeader != Leader()
                         writer.taggedFields((hasCurrentLeader ? 1 : 0))
                         if hasCurrentLeader {
@@ -272,7 +272,7 @@ extension Kafka {
 
                         package func write(to writer: inout KafkaWriter) {
                             writer.integer(batchIndex)
-                            writer.nullableString(errorMessage)
+                            writer.errorMessage(errorMessage)
                             writer.taggedFields(0)
                         }
                     }

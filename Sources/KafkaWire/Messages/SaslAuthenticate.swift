@@ -63,7 +63,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 let version = writer.version
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 writer.bytes(authBytes)
                 if version >= 1 { writer.integer(sessionLifetimeMilliseconds) }
                 writer.taggedFields(0)

@@ -176,7 +176,7 @@ extension Kafka {
                 let version = writer.version
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 if version >= 2 { writer.integer(lockMilliseconds) }
                 writer.structures(topics)
                 writer.structures(nodeEndpoints)
@@ -238,7 +238,7 @@ extension Kafka {
                     package func write(to writer: inout KafkaWriter) {
                         writer.integer(partition)
                         writer.error(error)
-                        writer.nullableString(errorMessage)
+                        writer.errorMessage(errorMessage)
                         writer.structure(currentLeader)
                         writer.taggedFields(0)
                     }

@@ -238,7 +238,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 writer.integer(lockMilliseconds)
                 writer.structures(topics)
                 writer.structures(nodeEndpoints)
@@ -316,9 +316,9 @@ extension Kafka {
                     package func write(to writer: inout KafkaWriter) {
                         writer.integer(partition)
                         writer.error(error)
-                        writer.nullableString(errorMessage)
+                        writer.errorMessage(errorMessage)
                         writer.error(acknowledgeError)
-                        writer.nullableString(acknowledgeErrorMessage)
+                        writer.errorMessage(acknowledgeErrorMessage)
                         writer.structure(currentLeader)
                         writer.nullableRecords(records)
                         writer.structures(acquired)

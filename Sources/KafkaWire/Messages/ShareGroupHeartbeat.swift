@@ -95,7 +95,7 @@ extension Kafka {
             package func write(to writer: inout KafkaWriter) {
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 writer.nullableString(memberID)
                 writer.integer(memberEpoch)
                 writer.integer(heartbeatIntervalMilliseconds)

@@ -113,7 +113,7 @@ extension Kafka {
                 let version = writer.version
                 writer.integer(throttleMilliseconds)
                 writer.error(error)
-                writer.nullableString(errorMessage)
+                writer.errorMessage(errorMessage)
                 if version <= 1 { writer.structures(results) }
                 writer.taggedFields(0)
             }
@@ -144,7 +144,7 @@ extension Kafka {
                 package func write(to writer: inout KafkaWriter) {
                     writer.string(feature)
                     writer.error(error)
-                    writer.nullableString(errorMessage)
+                    writer.errorMessage(errorMessage)
                     writer.taggedFields(0)
                 }
             }

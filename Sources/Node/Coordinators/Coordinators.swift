@@ -86,7 +86,7 @@ final class Coordinators<State: CoordinatedState>: Sendable {
         _ call: ServiceCall<[Item]>, _ body: @escaping @Sendable (State) -> [Item]
     ) {
         let numbers = leaders.enumerated().filter { $0.element == local }.map { Int32($0.offset) }
-        call.gather(numbers) { number, part in
+        call.gather(numbers) { [self] number, part in
             guard let partition = self[number] else { return part.fail(aboutToCoordinate) }
             partition.serve(part) { state in state.log.answer(part) { body(state) } }
         }

@@ -23,7 +23,7 @@ extension AdminDoor {
             (request: WireDescribeConfigsRequest, admin, call: ServiceCall<[ConfigEntry]>)
                 throws(Failure) in
             let resource = try ConfigResource(request.resourceType, request.resourceName)
-            admin.describeConfigs(of: resource, names: request.names, call)
+            admin.describeConfigs(of: resource, names: request.names.withoutRepetition { $0 }, call)
         } answer: { entries in
             var answer = WireDescribeConfigsResponse()
             answer.entries = entries.map { WireConfigEntry($0) }

@@ -18,13 +18,14 @@ extension AdminDoor {
             admin.reassign(wishes, validateOnly: request.validateOnly, call)
         } answer: { outcomes in
             var answer = WireAlterPartitionReassignmentsResponse()
+            var messages = ErrorMessageBudget()
             answer.results = outcomes.map { outcome in
                 var result = WireAlterPartitionReassignmentsResponse.Result()
                 result.topic = outcome.partition.topic
                 result.partition = outcome.partition.partition
                 if let refusal = outcome.refusal {
                     result.error = (refusal.code ?? .unknownServerError).name
-                    result.errorMessage = refusal.message
+                    result.errorMessage = messages.limit(refusal.message)
                 }
                 return result
             }
@@ -37,13 +38,14 @@ extension AdminDoor {
             admin.electLeaders(try ElectionRequest(request), call)
         } answer: { outcomes in
             var answer = WireElectLeadersResponse()
+            var messages = ErrorMessageBudget()
             answer.results = outcomes.map { outcome in
                 var result = WireElectLeadersResponse.Result()
                 result.topic = outcome.partition.topic
                 result.partition = outcome.partition.partition
                 if let refusal = outcome.refusal {
                     result.error = (refusal.code ?? .unknownServerError).name
-                    result.errorMessage = refusal.message
+                    result.errorMessage = messages.limit(refusal.message)
                 }
                 if let leader = outcome.leader { result.leader = leader.rawValue }
                 return result
@@ -68,6 +70,7 @@ extension ReassignmentRequest.Pinning {
 
 extension ElectionRequest {
     fileprivate init(_ wire: WireElectLeadersRequest) throws(Failure) {
+        for topic in wire.topics { try checkLength(ofTopicName: topic.topic) }
         let kind: Kind
         switch wire.electionType {
         case .preferred: kind = .preferred

@@ -76,7 +76,7 @@ extension Coordinators {
     ) {
         guard call.mayBePassedOn else { return readLocal(call, here) }
         let image = metadata.current
-        call.gather(Set(leaders).sorted { $0 ?? local < $1 ?? local }) { leader, part in
+        call.gather(Set(leaders).sorted { $0 ?? local < $1 ?? local }) { [self] leader, part in
             if leader == local { return readLocal(part, here) }
             guard let leader, let broker = image.brokers[leader] else {
                 return part.fail(

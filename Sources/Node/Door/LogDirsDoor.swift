@@ -20,7 +20,7 @@ enum LogDirsDoor {
                     try call.decode(WireAlterReplicaLogDirsRequest.self), logDirs, for: call.caller)
             )
         }
-        router.serve("/millrace.v1.Admin/UseStrayLog", maxRequestBytes: .max) {
+        router.serve("/millrace.v1.Admin/UseStrayLog") {
             call throws(Failure) in
             let request = try call.decode(WireUseStrayLogRequest.self)
             logDirs.useStray(
@@ -29,7 +29,7 @@ enum LogDirsDoor {
                     call.end(with: result) { call.respond(WireUseStrayLogResponse()) }
                 })
         }
-        router.serve("/millrace.v1.Admin/DeleteStrayLogs", maxRequestBytes: .max) {
+        router.serve("/millrace.v1.Admin/DeleteStrayLogs", maxRequestBytes: Router.partitionList) {
             call throws(Failure) in
             let request = try call.decode(WireDeleteStrayLogsRequest.self)
             logDirs.deleteStrays(
@@ -51,6 +51,7 @@ enum LogDirsDoor {
             throw Failure(.invalidRequest, "bytes_per_second must not be negative")
         }
         var response = WireAlterReplicaLogDirsResponse()
+        var messages = ErrorMessageBudget()
         let moves = request.moves.map {
             LogDirsService.Move(
                 partition: PartitionName(topic: $0.topic, partition: $0.partition),
@@ -64,7 +65,7 @@ enum LogDirsDoor {
             result.partition = move.partition
             if let error = refusal {
                 result.error = (error.code ?? .unknownServerError).name
-                result.errorMessage = error.message
+                result.errorMessage = messages.limit(error.message)
             }
             response.results.append(result)
         }

@@ -95,6 +95,8 @@ struct ProduceDoor: Sendable {
         let terms = try request.terms()
         partitions.performAll(
             groups.map { request.request($0.batch, to: $0.partition, on: terms) },
+            // All start at once, so that later calls cannot overtake them; each is for another partition.
+            batchSize: .max,
             call.forService(mayBePassedOn: true) { result in
                 call.end(with: result) { answers throws(Failure) in
                     call.respond(try Self.response(answers, to: groups, acks: request.acks))

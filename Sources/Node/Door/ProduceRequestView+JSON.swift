@@ -31,11 +31,11 @@ extension ProduceRequestView {
         _ name: String, _ reader: inout JSONReader
     ) throws(Failure) {
         switch name {
-        case "topic": topic = String(buffer: try reader.string("topic"))
+        case "topic": topic = Self.name(try reader.string("topic"))
         case "partition": partition = try reader.integer("partition")
         case "acks": acks = Acknowledgement(try Self.acks(&reader))
         case "timeoutMs": timeoutMilliseconds = try reader.integer("timeoutMs")
-        case "transactionalId": transactionalID = String(buffer: try reader.string(name))
+        case "transactionalId": transactionalID = Self.name(try reader.string(name))
         case "producerId": producerID = try reader.integer(name)
         case "producerEpoch": producerEpoch = try reader.integer(name)
         case "expectedEndOffset": expectedEnd = try reader.integer(name)
@@ -46,6 +46,8 @@ extension ProduceRequestView {
                 throw try reader.mismatch(
                     "records", #"an array such as [{"value": {"text": "hello"}}]"#)
             }
+            // If the field is repeated, the last one counts; otherwise each would have a limit of its own.
+            records = []
             var count = 0
             try reader.readArray { reader throws(Failure) in
                 try Self.count(&count)
@@ -66,7 +68,7 @@ extension ProduceRequestView {
             throw Failure(
                 .invalidRequest, "`acks` is ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \(number)")
         }
-        let name = String(buffer: try reader.string("acks"))
+        let name = Self.name(try reader.string("acks"))
         guard let acks = names.first(where: { $0.0 == name }) else {
             throw Failure(
                 .invalidRequest, "`acks` is ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \"\(name)\"")

@@ -55,7 +55,7 @@ struct ProduceRequestView: Sendable {
         switch (number, value) {
         case (1, .bytes(let bytes)):
             guard bytes.isUTF8 else { return false }
-            topic = String(buffer: bytes)
+            topic = Self.name(bytes)
         case (2, .varint(let value)):
             partition = Int32(truncatingIfNeeded: value)
         case (3, .varint(let value)):
@@ -65,7 +65,7 @@ struct ProduceRequestView: Sendable {
             timeoutMilliseconds = Int32(truncatingIfNeeded: value)
         case (6, .bytes(let bytes)):
             guard bytes.isUTF8 else { return false }
-            transactionalID = String(buffer: bytes)
+            transactionalID = Self.name(bytes)
         case (7, .varint(let value)):
             producerID = Int64(bitPattern: value)
         case (8, .varint(let value)):
@@ -96,6 +96,11 @@ struct ProduceRequestView: Sendable {
                 try ProducerEpoch(checking: id, producerEpoch)
             },
             expectedEnd: expectedEnd.map { Offset($0) }, expectedLastSequence: expectedLastSequence)
+    }
+
+    /// Decodes a name. One that is too long is shortened to a length that is still invalid, and cheap to look up (X3).
+    static func name(_ bytes: ByteBuffer) -> String {
+        bytes.getString(at: bytes.readerIndex, length: min(bytes.readableBytes, 256)) ?? ""
     }
 
     /// One more record or header has been read.

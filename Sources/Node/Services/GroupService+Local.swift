@@ -39,15 +39,8 @@ extension GroupService {
         _ call: ServiceCall<[Result<Answer, Failure>]>,
         _ serve: @escaping (Int, GroupPartition, ServiceCall<Answer>) -> Void
     ) {
-        let gathering = Gathering(count: groups.count, for: call)
-        let parts = groups.indices.map { index in
-            ServiceCall<Answer>(from: call.caller, on: call.eventLoop, deadline: call.deadline) {
-                gathering.take($0, at: index)
-            }
-        }
-        call.whenCancelled { for part in parts { part.cancel() } }
-        for (index, part) in parts.enumerated() {
-            serveHere(operation, groups[index], part) { partition, part in
+        call.performParts(count: groups.count) { index, part in
+            self.serveHere(operation, groups[index], part) { partition, part in
                 serve(index, partition, part)
             }
         }

@@ -92,18 +92,15 @@ final class PartitionService: Sendable {
     ///
     /// Each is served where its partition is led, and the call gets all their answers at once, in the order of
     /// the requests.
+    ///
+    /// - Parameter batchSize: so many start at once. A call that is made later may overtake the others.
     func performAll<Request: PartitionRequest>(
-        _ requests: [Request], _ call: ServiceCall<[Result<Request.Answer, Failure>]>
+        _ requests: [Request], batchSize: Int = ServiceCall<Void>.partsPerBatch,
+        _ call: ServiceCall<[Result<Request.Answer, Failure>]>
     ) {
-        let gathering = Gathering(count: requests.count, for: call)
-        let parts = requests.indices.map { index in
-            ServiceCall<Request.Answer>(
-                from: call.caller, on: call.eventLoop, deadline: call.deadline,
-                mayBePassedOn: call.mayBePassedOn, trace: call.trace
-            ) { gathering.take($0, at: index) }
+        call.performParts(count: requests.count, batchSize: batchSize) { index, part in
+            self.perform(requests[index], part)
         }
-        call.whenCancelled { for part in parts { part.cancel() } }
-        for (request, part) in zip(requests, parts) { perform(request, part) }
     }
 
     /// The replica here that serves the request, for somebody who makes it again and again.

@@ -141,21 +141,14 @@ extension ServiceCall {
     /// Has `ask` make one part for each source, and answers with all that they bring; fails if any of them does.
     ///
     /// On the caller's event loop.
-    func gather<Source, Item>(_ sources: [Source], _ ask: (Source, ServiceCall<[Item]>) -> Void)
-    where Answer == [Item] {
-        let gathering = Gathering<[Item]>(
-            count: sources.count,
-            for: converting { answers throws(Failure) in
-                var all: [Item] = []
-                for answer in answers { all += try answer.get() }
-                return all
-            })
-        for (index, source) in sources.enumerated() {
-            let part = ServiceCall<[Item]>(
-                from: caller, on: eventLoop, deadline: deadline, mayBePassedOn: mayBePassedOn,
-                trace: trace
-            ) { gathering.take($0, at: index) }
-            ask(source, part)
+    func gather<Source, Item>(
+        _ sources: [Source], _ ask: @escaping (Source, ServiceCall<[Item]>) -> Void
+    ) where Answer == [Item] {
+        let parts: ServiceCall<[Result<[Item], Failure>]> = converting { answers throws(Failure) in
+            var all: [Item] = []
+            for answer in answers { all += try answer.get() }
+            return all
         }
+        parts.performParts(count: sources.count) { index, part in ask(sources[index], part) }
     }
 }

@@ -131,6 +131,15 @@ import Testing
         #expect(try answered() == [1, 2, 3])
     }
 
+    @Test func noProduceRequestOvertakesOneThatStartsInBatches() throws {
+        try produce(1)
+        begun.produces[0].exchange.blocksPipeline = true
+        try produce(2)
+        #expect(begun.produces.count == 1)
+        begun.produces[0].respond(.init())
+        #expect(begun.produces.count == 2)
+    }
+
     @Test func aRequestWithoutAnAnswerHoldsUpNoOther() throws {
         try produce(1, 2)
         begun.produces[0].endWithoutResponse()

@@ -21,6 +21,7 @@ extension GroupsDoor {
     }
 
     private func checkCount(_ topics: [WireTopicPartitions]) throws(Failure) {
+        for topic in topics { try checkLength(ofTopicName: topic.topic) }
         try checkCount(topics.reduce(topics.count) { $0 + $1.partitions.count })
     }
 
@@ -86,10 +87,11 @@ extension GroupsDoor {
                 call.end(with: result) { answer in
                     var others = answer.refusals[...]
                     var response = WireCommitOffsetsResponse()
+                    var messages = ErrorMessageBudget()
                     response.results = request.offsets.indices.map { index in
                         WireOffsetCommitResult(
                             request.offsets[index].topic, request.offsets[index].partition,
-                            refusals[index] ?? (others.popFirst() ?? nil))
+                            refusals[index] ?? (others.popFirst() ?? nil), &messages)
                     }
                     call.respond(response)
                 }
@@ -120,11 +122,13 @@ extension GroupsDoor {
         let names = TopicNames(groups.metadata.current)
         let known = Dictionary(
             committed.map { ($0.partition, $0) }, uniquingKeysWith: { $1 })
+        var told: Set<TopicPartition> = []
         return topics.flatMap { topic in
             let id = names.id(named: topic.topic, id: topic.topicID)
-            return topic.partitions.map { number in
+            return topic.partitions.compactMap { number -> WireCommittedOffset? in
                 if let id, let found = known[TopicPartition(topic: id, partition: number)] {
-                    return WireCommittedOffset(found)
+                    // A partition that is named repeatedly gets one result, because its metadata may be long.
+                    return told.insert(found.partition).inserted ? WireCommittedOffset(found) : nil
                 }
                 var nothing = WireCommittedOffset()
                 nothing.topic = id.flatMap { names.image.topics[$0]?.name } ?? topic.topic
@@ -144,16 +148,17 @@ extension GroupsDoor {
             call.forService { result in
                 call.end(with: result) { answer in
                     var response = WireDeleteOffsetsResponse()
+                    var messages = ErrorMessageBudget()
                     response.results = zip(deleted, answer.refusals).map { partition, refusal in
                         WireOffsetCommitResult(
                             names.image.topics[partition.topic]?.name ?? "", partition.partition,
-                            refusal)
+                            refusal, &messages)
                     }
                     for topic in request.partitions
                     where names.id(named: topic.topic, id: topic.topicID) == nil {
+                        let refusal = PartitionService.unknownTopic(topic.topic)
                         response.results += topic.partitions.map {
-                            WireOffsetCommitResult(
-                                topic.topic, $0, PartitionService.unknownTopic(topic.topic))
+                            WireOffsetCommitResult(topic.topic, $0, refusal, &messages)
                         }
                     }
                     call.respond(response)
@@ -181,13 +186,16 @@ extension GroupAnswer {
 }
 
 extension WireOffsetCommitResult {
-    fileprivate init(_ topic: String, _ partition: Int32, _ refusal: Failure?) {
+    fileprivate init(
+        _ topic: String, _ partition: Int32, _ refusal: Failure?,
+        _ messages: inout ErrorMessageBudget
+    ) {
         self.init()
         self.topic = topic
         self.partition = partition
         if let refusal {
             error = (refusal.code ?? .unknownServerError).name
-            message = refusal.message
+            message = messages.limit(refusal.message)
         }
     }
 }

@@ -1,3 +1,4 @@
+internal import Controller
 internal import Essentials
 internal import Groups
 internal import HashTreeCollections
@@ -102,4 +103,9 @@ extension WireAssignmentTask {
             return wire
         }
     }
+}
+
+/// Refuses a name that is longer than any topic's, for methods whose results repeat it for each partition (X4).
+func checkLength(ofTopicName name: String) throws(Failure) {
+    if name.utf8.count > 249 { try ControllerState.checkName(name) }
 }

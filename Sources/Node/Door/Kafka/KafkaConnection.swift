@@ -253,7 +253,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         let last = exchanges[begunCount - 1]
         // What follows a request that ends the connection has no effect.
         if case .hangUp? = last.ending { return false }
-        return exchanges[begunCount].isPipelined && last.isPipelined
+        return exchanges[begunCount].isPipelined && last.isPipelined && !last.blocksPipeline
     }
 
     private func finish(_ exchange: KafkaExchange, _ ending: KafkaExchange.Ending) {

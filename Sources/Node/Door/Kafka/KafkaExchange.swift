@@ -52,6 +52,8 @@ final class KafkaExchange: @unchecked Sendable {
 
     /// How long the call has only waited for new records; that is no time that it took.
     var idleTime = Duration.zero
+    /// Its parts start in several turns of the event loop, so the next pipelined request waits for its response.
+    var blocksPipeline = false
 
     private let connection: KafkaConnection
     private var phase = Phase.waiting
@@ -154,7 +156,7 @@ final class KafkaExchange: @unchecked Sendable {
         do throws(KafkaWireError) {
             try route.begin(self)
         } catch {
-            end(.hangUp(reason: "\(route.name) \(header.version) is \(error)"))
+            end(.hangUp(reason: "\(route.name) \(header.version) cannot be decoded: \(error)"))
         }
         body = ByteBuffer()
     }
@@ -198,38 +200,68 @@ final class KafkaExchange: @unchecked Sendable {
 
 /// A request to `API`, for the handler that answers it.
 struct KafkaCall<API: KafkaAPI>: Sendable {
+    /// Only for handlers that run on the connection's event loop: see `KafkaRoutes.serve`.
     let exchange: KafkaExchange
+    let caller: Caller
+    /// Where the handler runs: on the connection's event loop, or on the `LargeRequestLoop`.
+    let eventLoop: any EventLoop
+    private let placeholders: TopicPlaceholders
 
-    var caller: Caller { exchange.caller }
+    init(_ exchange: KafkaExchange, on eventLoop: any EventLoop, placeholders: TopicPlaceholders) {
+        self.exchange = exchange
+        caller = exchange.caller
+        self.eventLoop = eventLoop
+        self.placeholders = placeholders
+    }
+
     var version: Int16 { exchange.header.version }
-    var eventLoop: any EventLoop { exchange.eventLoop }
+    var isOnConnectionLoop: Bool { eventLoop === exchange.eventLoop }
 
-    /// Answers, on the call's event loop.
+    /// Encodes the response on the calling thread, which may be any, and sends it.
     ///
     /// - Parameter owners: are kept until the bytes are with the socket, or will never be.
     func respond(_ response: API.Response, holding owners: [MemoryBudget.Share] = []) {
         exchange.onOutcome.withLock { $0.take() }?(response)
         let frame = API.frame(
-            response, version: version, correlationID: exchange.header.correlationID)
+            response, version: version, correlationID: exchange.header.correlationID,
+            restoring: placeholders)
         let size = frame.reduce(0) { $0 + $1.readableBytes }
         guard size <= Int(Int32.max) else {
             return hangUp(because: "the answer is too long")
         }
-        exchange.end(.answer(frame, owners: owners))
+        end(.answer(frame, owners: owners))
     }
 
     /// Ends the call of a client that waits for no answer.
-    func endWithoutResponse() { exchange.end(.silence) }
+    func endWithoutResponse() { end(.silence) }
 
     /// Closes the connection, after the answers to what was asked before.
-    func hangUp(because reason: String) { exchange.end(.hangUp(reason: reason)) }
+    func hangUp(because reason: String) { end(.hangUp(reason: reason)) }
+
+    private func end(_ ending: KafkaExchange.Ending) {
+        guard !exchange.eventLoop.inEventLoop else { return exchange.end(ending) }
+        exchange.eventLoop.execute { exchange.end(ending) }
+    }
+
+    /// Has `body` called on `eventLoop` if the client is gone before there is a response.
+    func whenCancelled(_ body: @escaping @Sendable () -> Void) {
+        guard !isOnConnectionLoop else {
+            exchange.onCancel = body
+            return
+        }
+        exchange.eventLoop.execute { [exchange, eventLoop] in
+            // An expected race: the client has disconnected while the handler started.
+            guard exchange.ending == nil else { return eventLoop.execute(body) }
+            exchange.onCancel = { eventLoop.execute(body) }
+        }
+    }
 
     /// This call for a service: if the client is gone, that is cancelled.
     func forService<Answer>(
         completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {
         let call = ServiceCall(from: caller, on: eventLoop, completion: completion)
-        exchange.onCancel = { call.cancel() }
+        whenCancelled { call.cancel() }
         return call
     }
 }

@@ -26,6 +26,8 @@ final class KafkaFetch: @unchecked Sendable {
     private static let likelyBatchBytes = 1 << 20
     /// So often a fetch that waits looks whether its replicas may still hear of news.
     private static let checkInterval = TimeAmount.milliseconds(500)
+    /// The most partitions that are read in one turn of the event loop (X4).
+    private static let partsPerTurn = 1_024
 
     private let call: KafkaCall<Kafka.Fetch>
     /// Without grants, because `failRevokedParts` reports revocations per partition.
@@ -59,12 +61,12 @@ final class KafkaFetch: @unchecked Sendable {
     private var passedOver: [KafkaFetchPart] = []
     /// Something has to be told at once.
     private var isUrgent = false
-    /// `readOn` is on the stack: what is in memory is read at once.
+    /// `readOn` is on the stack, since what is in memory is read at once, or it continues in a later turn.
     private var isStarting = false
 
     static func register(_ partitions: PartitionService, in routes: inout KafkaRoutes) {
         routes.serve(
-            Kafka.Fetch.self, 4...17, maxRequestBytes: Router.partitionList
+            Kafka.Fetch.self, 4...17, maxRequestBytes: Router.partitionList, usesConnection: true
         ) { request, call in
             do throws(Failure) {
                 let scope = try call.exchange.fetchSession.begin(request, version: call.version)
@@ -163,7 +165,14 @@ final class KafkaFetch: @unchecked Sendable {
     private func readOn() {
         guard !isStarting else { return }
         isStarting = true
+        let lastOfTurn = next + Self.partsPerTurn
         while next < round.count {
+            guard next < lastOfTurn else {
+                return call.eventLoop.executeYielding {
+                    self.isStarting = false
+                    if self.phase != .ended { self.readOn() }
+                }
+            }
             let part = round[next]
             let left = maxBytes - readBytes
             if left > 0 {
@@ -292,7 +301,8 @@ final class KafkaFetch: @unchecked Sendable {
         seenBytes -= part.seenBytes
         part.seenBytes = 0
         if part.result == nil { answered.append(part) }
-        part.result = result
+        // A fetch response has only codes, and a message for each partition would take more memory than all else.
+        part.result = result.mapError { Failure(status: $0.status, code: $0.code, "") }
         readBytes += part.readBytes
         switch result {
         case .success(let outcome): if outcome.preferredReplica != nil { isUrgent = true }

@@ -1,3 +1,4 @@
+internal import Access
 internal import Essentials
 internal import KafkaWire
 internal import Metadata
@@ -9,9 +10,13 @@ struct KafkaProduce: Sendable {
 
     let partitions: PartitionService
 
+    /// More than real producers send in one request, since each batch waits for the replication of the previous one.
+    private static let partitionsPerBatch = 4_096
+
     func register(in routes: inout KafkaRoutes) {
         routes.serve(
-            Kafka.Produce.self, 3...12, maxRequestBytes: .max, isPipelined: true
+            Kafka.Produce.self, 3...12, maxRequestBytes: .max, isPipelined: true,
+            usesConnection: true
         ) { request, call in produce(request, for: call) }
     }
 
@@ -25,8 +30,9 @@ struct KafkaProduce: Sendable {
             let failure = Failure(.invalidRequiredAcks, "acks can be 0, 1 or all")
             return answer(request, call) { _ in .failure(failure) }
         }
+        // The id is authorized for each partition. One that is too long is still too long when it is shortened.
         let terms = WriteTerms(
-            transactionalID: request.transactionalID, addsPartition: call.version >= 12)
+            transactionalID: request.transactionalID?.shortened, addsPartition: call.version >= 12)
         let requests = request.topics.flatMap { topic in
             topic.partitions.map { partition in
                 ProduceRequest(
@@ -37,8 +43,9 @@ struct KafkaProduce: Sendable {
         }
         // The batches are not kept here until there is an answer.
         let head = request.withoutRecords
+        call.exchange.blocksPipeline = requests.count > Self.partitionsPerBatch
         partitions.performAll(
-            requests,
+            requests, batchSize: Self.partitionsPerBatch,
             call.forService { result in
                 let outcomes = (try? result.get()) ?? []
                 guard acks == .none else { return answer(head, call) { outcomes[$0] } }

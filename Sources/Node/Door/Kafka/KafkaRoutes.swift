@@ -9,6 +9,11 @@ internal import RPC
 /// everything is done that it asks for. To add APIs, write a file beside this one with a type that has
 /// `register(in:)`, and name it in `KafkaRoutes.init(_:)`.
 struct KafkaRoutes: Sendable {
+    /// A costlier request starts in a later turn of the event loop, so that a client cannot occupy the loop with a series.
+    private static let maxBytesWithoutYielding = 128 * RequestCost.bytesPerElement
+    /// A costlier request is handled on the `LargeRequestLoop`.
+    private static let maxBytesOnConnectionLoop = 2_048 * RequestCost.bytesPerElement
+
     private var routes: [Int16: KafkaRoute] = [:]
 
     /// None yet.
@@ -56,15 +61,18 @@ struct KafkaRoutes: Sendable {
         routes.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 
-    /// Has `handler` answer requests, on the event loop of their connection.
+    /// Has `handler` answer requests, on `KafkaCall.eventLoop`.
     ///
     /// - Parameters:
     ///   - maxRequestBytes: the largest request, if that is less than the broker takes.
     ///   - isPipelined: such a request may begin while others of its kind before it wait for their answers, and takes
     ///     effect after them all the same. Other requests wait until those before them are answered.
+    ///   - usesConnection: the handler uses `KafkaCall.exchange`, so it runs on the connection's event loop however large
+    ///     the request is, and must yield that loop itself.
     mutating func serve<API: KafkaAPI>(
         _ api: API.Type, _ versions: ClosedRange<Int16>,
         maxRequestBytes: Int = Router.smallRequest, isPipelined: Bool = false,
+        usesConnection: Bool = false,
         _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
     ) {
         invariant(
@@ -76,9 +84,19 @@ struct KafkaRoutes: Sendable {
             maxRequestBytes: maxRequestBytes,
             isPipelined: isPipelined
         ) { exchange throws(KafkaWireError) in
-            let request = try api.request(
-                from: exchange.body, version: exchange.header.version)
-            handler(request, KafkaCall(exchange: exchange))
+            let (request, placeholders, bytes) = try api.request(
+                from: exchange.body, version: exchange.header.version, charge: exchange.charge)
+            let isLarge = bytes > Self.maxBytesOnConnectionLoop && !usesConnection
+            let call = KafkaCall<API>(
+                exchange, on: isLarge ? LargeRequestLoop.shared.eventLoop : exchange.eventLoop,
+                placeholders: placeholders)
+            // A pipelined request starts at once, because the next one must take effect after it.
+            guard bytes > Self.maxBytesWithoutYielding, !isPipelined else {
+                return handler(request, call)
+            }
+            let queued = QueuedHandler { handler(request, call) }
+            exchange.onCancel = { queued.cancel() }
+            call.eventLoop.executeYielding { queued.run() }
         }
     }
 
@@ -92,11 +110,13 @@ struct KafkaRoutes: Sendable {
     ) {
         serve(api, versions, maxRequestBytes: maxRequestBytes) { request, call in
             let context = KafkaContext(caller: call.caller, version: call.version)
-            let task = Task {
-                let response = await body(request, context)
-                call.eventLoop.execute { call.respond(response) }
+            let task = Task(
+                executorPreference: call.isOnConnectionLoop ? nil : LargeRequestLoop.shared
+            ) {
+                guard !Task.isCancelled else { return }
+                call.respond(await body(request, context))
             }
-            call.exchange.onCancel = { task.cancel() }
+            call.whenCancelled { task.cancel() }
         }
     }
 }

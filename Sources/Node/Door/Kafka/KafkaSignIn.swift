@@ -122,6 +122,9 @@ final class KafkaSignIn {
 
     /// Takes the client's next message, and returns the server's.
     private func step(_ message: String) throws(Failure) -> String {
+        guard message.isCheapToCompare else {
+            throw Failure(.saslAuthenticationFailed, "\(RequestCost.Refusal.tooManyCombiningMarks)")
+        }
         switch phase {
         case .settled, .failed:
             throw audited(.illegalSaslState, "SaslHandshake comes before SaslAuthenticate")

@@ -112,10 +112,11 @@ extension Kafka.DescribeQuorum.Response {
         topic name: String
     ) {
         self.init(
-            topics: request.topics.map { topic in
+            topics: request.topics.withoutRepetition(by: \.name).map { topic in
                 Topic(
                     name: topic.name,
-                    partitions: topic.partitions.map { partition in
+                    partitions: topic.partitions.withoutRepetition(by: \.partition).map {
+                        partition in
                         guard topic.name == name, partition.partition == 0 else {
                             return Topic.Partition(
                                 partition: partition.partition, error: .unknownTopicOrPartition,

@@ -15,7 +15,10 @@ extension KafkaAdmin {
         routes.answer(Kafka.DescribeConfigs.self, 1...4) { request, context in
             var response = Kafka.DescribeConfigs.Response()
             let resources = request.resources.withoutRepetition {
-                "\($0.resourceType) \($0.resourceName)"
+                // "1", "01" and "+1" are the same broker.
+                let broker =
+                    $0.resourceType == NamedResource.brokerType ? Int32($0.resourceName) : nil
+                return "\($0.resourceType) \(broker?.description ?? $0.resourceName)"
             }
             for resource in resources where !Task.isCancelled {
                 response.results.append(await describe(resource, for: request, of: context.caller))
@@ -155,9 +158,8 @@ extension KafkaAdmin {
                 case .broker(let id): try brokerConfigs(id)
                 case .clusterDefault: clusterConfigs()
                 }
-            result.configs = entries.filter { entry in
-                resource.configurationKeys?.contains(entry.name) ?? true
-            }.map {
+            let keys = resource.configurationKeys.map { Set($0) }
+            result.configs = entries.filter { keys?.contains($0.name) ?? true }.map {
                 $0.wire(
                     synonyms: request.includeSynonyms, documentation: request.includeDocumentation)
             }

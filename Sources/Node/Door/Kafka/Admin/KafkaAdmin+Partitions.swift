@@ -151,12 +151,12 @@ extension KafkaAdmin {
         of wanted: [Kafka.ListPartitionReassignments.Request.Topic]?, in image: MetadataImage
     ) -> [Kafka.ListPartitionReassignments.Response.Topic] {
         typealias Topic = Kafka.ListPartitionReassignments.Response.Topic
-        let names = wanted?.map(\.name) ?? Array(image.topicIDs.keys)
+        var named: [String: Set<Int32>] = [:]
+        for topic in wanted ?? [] { named[topic.name, default: []].formUnion(topic.partitions) }
+        let names = wanted == nil ? Array(image.topicIDs.keys) : Array(named.keys)
         return names.sorted().compactMap { name in
             guard let topic = image.topic(named: name) else { return nil }
-            let numbers = wanted.map { topics in
-                topics.filter { $0.name == name }.flatMap(\.partitions)
-            }
+            let numbers = named[name]
             var moving: [Topic.Partition] = []
             for (index, state) in topic.partitions.enumerated() where state.isBeingReassigned {
                 let number = Int32(index)

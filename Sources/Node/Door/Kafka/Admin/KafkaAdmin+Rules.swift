@@ -25,8 +25,12 @@ extension KafkaAdmin {
         }
         routes.answer(Kafka.DeleteAcls.self, 1...3) { request, context in
             let image = try? services.cluster.image(for: .alterACLs, of: context.caller)
-            let rules = image?.access.rules.all ?? []
-            let found = request.filters.map { rules.filter($0.matches) }
+            var rules = image?.access.rules.all ?? []
+            // The first filter that matches a rule deletes it, so that no rule is in the response twice.
+            let found = request.filters.map { filter in
+                defer { rules.removeAll(where: filter.matches) }
+                return rules.filter(filter.matches)
+            }
             let failures = await alterAccess(found, as: .alterACLs, for: context.caller) {
                 rules throws(Failure) in
                 rules.map { .rule($0, exists: false) }

@@ -58,7 +58,8 @@ extension KafkaGroups {
 
     private func leave(_ request: Kafka.LeaveGroup.Request, for call: KafkaCall<Kafka.LeaveGroup>) {
         typealias Response = Kafka.LeaveGroup.Response
-        let group = request.groupID
+        // The name is looked up for each member. One that is too long is still too long when it is shortened.
+        let group = request.groupID.shortened
         let isOne = call.version < 3
         let alone = Kafka.LeaveGroup.Request.Member(memberID: request.memberID)
         let members = isOne ? [alone] : request.members
