@@ -275,6 +275,12 @@ package struct Settings: Sendable {
         documentation:
             "The replicas of a topic that is created without a number; brokers that are down count."
     )
+    package let maxBrokerPartitions = Setting(
+        cluster: "max.broker.partitions", node: "max.broker.partitions",
+        .integer(1...Int64(Int32.max)), default: 150_000,
+        documentation:
+            "Partitions are not created if the cluster would have more replicas than this for each registered "
+            + "broker. Internal topics, restored topics and reassignments are never refused.")
     package let minInSyncReplicas = Setting(
         topic: "min.insync.replicas",
         node: NodeKey("min.insync.replicas", 1...100, holdsForExistingTopics: false),
@@ -442,7 +448,13 @@ package struct Settings: Sendable {
         default: .seconds(86_400),
         documentation:
             "How long a partition knows an idempotent producer that sends nothing; repeated batches "
-            + "are recognised for at least so long.")
+            + "are recognised for so long, unless producer.state.max.bytes is reached.")
+    package let producerStateMaxBytes = Setting(
+        broker: "producer.state.max.bytes", .bytes(4_096...1 << 40), default: 256 << 20,
+        documentation:
+            "The memory for idempotent producers, at 384 bytes for each producer id in each partition. Beyond it a "
+            + "broker forgets those that have been idle for five minutes, and refuses new ones if the active ones fill it."
+    )
     package let flushPolicy = Setting(
         topic: "flush.policy",
         node: NodeKey(
@@ -535,6 +547,16 @@ package struct Settings: Sendable {
     package let groupMaxSize = Setting(
         broker: "group.max.size", .integer(1...Int64(Int32.max)), default: 10_000,
         documentation: "The most members that a group may have.")
+    package let groupStateMaxBytes = Setting(
+        broker: "group.state.max.bytes", .bytes(4_096...1 << 40), default: 384 << 20,
+        documentation:
+            "The memory for the consumer groups that a broker coordinates, with their members and offsets. New "
+            + "groups are refused at two thirds of it.")
+    package let shareStateMaxBytes = Setting(
+        broker: "share.state.max.bytes", .bytes(4_096...1 << 40), default: 256 << 20,
+        documentation:
+            "The memory for the share groups that a broker coordinates, with the records that they read ahead. New "
+            + "groups are refused at two thirds of it.")
     package let shareMaxUnfinishedRecords = Setting(
         broker: "share.coordinator.max.unfinished.records", .integer(0...Int64(Int32.max)),
         default: 2_000_000,
@@ -578,6 +600,17 @@ package struct Settings: Sendable {
         "transactional.id.expiration.ms", .milliseconds(1_000...Int64(Int32.max)),
         default: .seconds(7 * 86_400),
         documentation: "How long a transactional id is remembered after its last transaction.")
+    package let transactionStateMaxBytes = Setting(
+        broker: "transaction.state.max.bytes", .bytes(4_096...1 << 40), default: 128 << 20,
+        documentation:
+            "The memory for the transactional ids that a broker coordinates, at about 600 bytes each. Open "
+            + "transactions may use half as much in addition.")
+    package let maxPercentPerPrincipal = Setting(
+        cluster: "max.percent.per.principal", node: "max.percent.per.principal",
+        .integer(1...100, unit: "percent"), default: 50,
+        documentation:
+            "How much one principal may use of max.broker.partitions and of each *.state.max.bytes. It holds for "
+            + "User:ANONYMOUS only with authorization=enforce.")
 
     // MARK: The process, its memory and its connections
 

@@ -10,6 +10,8 @@ package struct StoredRecord: Equatable, Sendable {
     package var value: [UInt8]?
     /// For committed offsets, whose format is Kafka's and has names only; kept in the header `topic-id`.
     package var topicID: TopicID?
+    /// Who is charged for the group or transactional id; kept in the header `owner`.
+    package var owner = Principal.anonymous
 
     package init(key: [UInt8], value: [UInt8]?, topicID: TopicID? = nil) {
         self.key = key
@@ -20,6 +22,12 @@ package struct StoredRecord: Equatable, Sendable {
     /// - Parameter name: the rest of the key.
     package init(kind: UInt8, name: some Sequence<UInt8>, value: (some Message)?) {
         self.init(key: [0, kind] + name, value: value?.storedBytes)
+    }
+
+    package func owned(by owner: Principal) -> StoredRecord {
+        var record = self
+        record.owner = owner
+        return record
     }
 
     /// The rest of the key, if the record is of this kind.

@@ -52,6 +52,11 @@ extension ClassicGroup {
         let known = id.isEmpty ? instance.flatMap { instances[$0] } : members[id].map { _ in id }
         try checkProtocols(request, without: known)
         try checkSize(request, without: known)
+        if let known, var member = members[known] {
+            let before = member.footprint
+            request.update(&member)
+            try context.admit(member.footprint - before, to: name)
+        }
         if let known, id.isEmpty {
             return replaceStatic(known, by: request, call, &context)
         }
@@ -62,6 +67,12 @@ extension ClassicGroup {
         guard members.count + newcomers.count < context.settings.maxGroupSize || !id.isEmpty else {
             throw .groupIsFull(name, limit: context.settings.maxGroupSize)
         }
+        var member = GroupMember(
+            sessionTimeout: request.sessionTimeout, rebalanceTimeout: request.rebalanceTimeout)
+        member.instance = instance
+        request.update(&member)
+        // A newcomer has been charged the least for a member.
+        try context.admit(member.footprint - (id.isEmpty ? 0 : Footprint.member), to: name)
         if id.isEmpty, instance == nil, request.requiresKnownMemberID {
             let id = context.newMemberID(for: request.client)
             newcomers.insert(id)
@@ -71,10 +82,6 @@ extension ClassicGroup {
         }
         let new = id.isEmpty ? context.newMemberID(for: request.client) : id
         newcomers.remove(new)
-        var member = GroupMember(
-            sessionTimeout: request.sessionTimeout, rebalanceTimeout: request.rebalanceTimeout)
-        member.instance = instance
-        request.update(&member)
         insert(new, member)
         if terms.protocolType != request.protocolType {
             head.classic = GroupHead.Classic(protocolType: request.protocolType)
@@ -212,12 +219,21 @@ extension ClassicGroup {
             renewSession(of: id, &context)
             context.output.answers.append((call, .success(synced(id))))
         case .completing:
+            if id == terms.leader { try context.admit(growth(by: request.assignments), to: name) }
             // Heartbeats can't pass a sync that waits, so it counts as one for as long.
             context.deadlines.cancel(.session(memberName(id)))
             if let lost = syncs.updateValue(call, forKey: id) {
                 context.output.answers.append((lost, .failure(.rebalancing(name))))
             }
             if id == terms.leader { assign(request.assignments, &context) }
+        }
+    }
+
+    private func growth(by assignments: [String: [UInt8]]) -> Int {
+        members.reduce(0) { sum, old in
+            var member = old.value
+            member.classicAssignment = assignments[old.key] ?? []
+            return sum + member.footprint - old.value.footprint
         }
     }
 

@@ -37,6 +37,8 @@ struct ClassicGroup: Sendable {
 
     var isHeadChanged = false
     var changedMembers: Set<String> = []
+    /// As of the last `settle`.
+    private(set) var footprint = 0
 
     init(name: String, head: GroupHead = GroupHead()) {
         self.name = name
@@ -107,6 +109,21 @@ struct ClassicGroup: Sendable {
         context.write(name, isHeadChanged ? head : nil, members, changed: changedMembers)
         isHeadChanged = false
         changedMembers = []
+        footprint = currentFootprint
+    }
+
+    var currentFootprint: Int {
+        members.values.reduce(head.footprint + newcomers.count * Footprint.member) {
+            $0 + $1.footprint
+        }
+    }
+
+    /// What the members take in addition once the coordinator assigns their partitions.
+    var growthAsConsumerGroup: Int {
+        members.values.reduce(0) { sum, member in
+            let topics = member.classicSubscription?.topics.reduce(0) { $0 + $1.footprint } ?? 0
+            return sum + topics + member.footprintInConsumerGroup - member.footprint
+        }
     }
 
     // MARK: Members

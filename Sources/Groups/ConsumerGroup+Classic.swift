@@ -41,6 +41,7 @@ extension ConsumerGroup {
             member.knownEpoch = member.epoch
             insert(id, member)
         }
+        assignmentBytes = heirs.count * Footprint.partition
         changes.isHeadChanged = true
     }
 
@@ -83,9 +84,12 @@ extension ConsumerGroup {
 
     /// Notes what a classic member that has joined is told when it syncs.
     mutating func noteAssignment(of id: String, _ topics: any GroupTopics) {
-        guard let member = members[id], member.isClassic else { return }
-        members[id]?.classicAssignment = ConsumerProtocol.encoded(
+        guard var member = members[id], member.isClassic else { return }
+        memberBytes -= member.footprintInConsumerGroup
+        member.classicAssignment = ConsumerProtocol.encoded(
             assignment: member.assigned.named(topics))
+        memberBytes += member.footprintInConsumerGroup
+        members[id] = member
     }
 
     // MARK: Calls
@@ -127,6 +131,7 @@ extension ConsumerGroup {
         let owned = new == predecessor ? Set(subscription.owned, context.topics) : []
         member.assigned.formIntersection(owned)
         member.revoking.formIntersection(owned)
+        try checkGrowth(to: member, from: predecessor.flatMap { members[$0] }, &context)
         admit(new, member, after: predecessor, &context)
         renewSession(of: new, &context)
         if !member.revoking.isEmpty { awaitRejoin(of: new, &context) }
@@ -183,12 +188,12 @@ extension ConsumerGroup {
 
 extension GroupMember {
     /// What a classic member was told last; it may not have heard of it yet.
-    fileprivate var toldPartitions: [ConsumerProtocol.Partitions] {
+    var toldPartitions: [ConsumerProtocol.Partitions] {
         (try? ConsumerProtocol.assignment(classicAssignment)) ?? []
     }
 
     /// The partitions that the member had when it last joined; it may not have given them up yet.
-    fileprivate var partitionsAtJoin: [ConsumerProtocol.Partitions] {
+    var partitionsAtJoin: [ConsumerProtocol.Partitions] {
         classicSubscription?.owned ?? []
     }
 

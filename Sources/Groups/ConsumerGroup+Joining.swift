@@ -37,8 +37,24 @@ extension ConsumerGroup {
         member.revoking = []
         member.isAway = false
 
+        try checkGrowth(to: member, from: predecessor.flatMap { members[$0] }, &context)
         admit(id, member, after: predecessor, &context)
         return id
+    }
+
+    /// Refuses a member that does not fit the limit on groups, with the partitions of the topics that it adds.
+    func checkGrowth(
+        to new: GroupMember, from old: GroupMember?, _ context: inout StepContext
+    ) throws(Failure) {
+        var growth = new.footprintInConsumerGroup - (old?.footprintInConsumerGroup ?? 0)
+        if subscriptions[new.subscription] == nil {
+            for name in new.subscription.topics {
+                guard let topic = context.topics.topic(named: name), sharedTopics[topic.id] == nil
+                else { continue }
+                growth += topic.partitionCount * Footprint.partition
+            }
+        }
+        try context.admit(growth, to: name)
     }
 
     /// Keeps all that the members subscribe to within bounds, and what it takes to compare a topic's name with all
@@ -128,7 +144,10 @@ extension ConsumerGroup {
             try check(member.subscription, insteadOf: known.subscription)
         }
         member.isAway = false
-        if member != known { update(id, to: member) }
+        if member != known {
+            try checkGrowth(to: member, from: known, &context)
+            update(id, to: member)
+        }
         members[id]?.knownEpoch = request.epoch
         changes.unsettled.append(id)
 

@@ -11,6 +11,8 @@ struct AssignorTask: Sendable {
 extension ConsumerGroup {
     /// The most names of topics, over all members, that a member is sent to assign.
     private static let maxNamesInTask = 500_000
+    /// How often a capped group checks whether its new partitions fit.
+    private static let capCheckInterval = Duration.seconds(10)
 
     /// What there is to share out, and who wants it.
     private struct Demand {
@@ -24,13 +26,22 @@ extension ConsumerGroup {
         var partitionCounts: [TopicID: Int] {
             topics.mapValues(\.partitionCount).merging(unheardTopics) { known, _ in known }
         }
+
+        var footprint: Int { partitionCounts.values.reduce(0, +) * Footprint.partition }
     }
 
-    private func demand(_ topics: any GroupTopics) -> Demand {
+    private func demand(_ topics: any GroupTopics, ignoringCap: Bool = false) -> Demand {
         var demand = Demand()
         for (subscription, count) in subscriptions {
             var found = subscription.topics.compactMap { topics.topic(named: $0) }
             found += (count.matching ?? []).compactMap { topics.topic($0) }
+            if isCapped, !ignoringCap {
+                found.removeAll { sharedTopics[$0.id] == nil }
+                for index in found.indices {
+                    found[index].partitionCount = min(
+                        found[index].partitionCount, sharedTopics[found[index].id] ?? 0)
+                }
+            }
             for topic in found { demand.topics[topic.id] = topic }
             demand.bySubscription[subscription] = Set(found.map(\.id))
         }
@@ -117,6 +128,10 @@ extension ConsumerGroup {
             return context.deadlines.set(.assignment(group: name), to: assignsFrom)
         }
         matchTopics(context.topics)
+        isCapped = !fits(&context)
+        let matches = subscriptions.values.reduce(0) { $0 + ($1.matching?.count ?? 0) }
+        matchBytes = matches * Footprint.topicID
+        assignmentBytes = demand(context.topics).footprint
         let assignor = wantedAssignor
         if let known = Assignor(rawValue: assignor) {
             shareOut(by: known, &context)
@@ -131,11 +146,22 @@ extension ConsumerGroup {
         }
     }
 
-    /// The assignment deadline is over: it is time to share out, or a member did not do it.
+    /// Whether all partitions that members subscribe to fit the limit on groups.
+    private func fits(_ context: inout StepContext) -> Bool {
+        let wanted = demand(context.topics, ignoringCap: true).footprint
+        return context.allows(wanted - assignmentBytes, to: name)
+    }
+
+    /// The assignment deadline is over: it is time to share out, a member did not do it, or the cap is checked.
     mutating func assignmentIsDue(_ context: inout StepContext) {
-        guard task != nil else { return }
-        task = nil
-        shareOut(by: .uniform, &context)
+        if task != nil {
+            task = nil
+            shareOut(by: .uniform, &context)
+        } else if isCapped, fits(&context) {
+            beginEpoch()
+        } else if isCapped {
+            context.deadlines.set(.assignment(group: name), to: context.now + Self.capCheckInterval)
+        }
     }
 
     private mutating func shareOut(by assignor: Assignor, _ context: inout StepContext) {
@@ -175,6 +201,9 @@ extension ConsumerGroup {
         changes.isHeadChanged = true
         task = nil
         context.deadlines.cancel(.assignment(group: name))
+        if isCapped {
+            context.deadlines.set(.assignment(group: name), to: context.now + Self.capCheckInterval)
+        }
         let names = subscriptions.keys.reduce(0) { $0 + $1.topics.count }
         rest(after: members.count + heirs.count + names / 10 + matchingCost, context)
         matchingCost = 0

@@ -72,6 +72,14 @@ struct ConsumerGroup: Sendable {
     var subscriptions: [Subscription: SubscriptionCount] = [:]
     /// What the subscriptions of all members take.
     var subscriptionBytes = 0
+    /// The footprints of the members, and of their patterns.
+    var memberBytes = 0
+    /// The footprint of the partitions that are assigned, or about to be.
+    var assignmentBytes = 0
+    /// The footprint of the topics that matched patterns at the last assignment.
+    var matchBytes = 0
+    /// New topics and partitions are left out of the assignment, because they do not fit the limit on groups (X5).
+    var isCapped = false
     /// How many members speak Kafka's classic protocol.
     var classicCount = 0
     /// What members had when they named an epoch before their newest one.
@@ -111,11 +119,18 @@ struct ConsumerGroup: Sendable {
             }
         }
         for partition in heirs.keys { sharedTopics[partition.topic, default: 0] += 1 }
+        assignmentBytes = heirs.count * Footprint.partition
         if context.breaks(.epochsRestartAtTakeover) { self.head.epoch = 0 }
         changes = Changes()
         keepNamedPartitions(&context)
         matchTopics(context.topics)
         if isOutdated(context.topics) { beginEpoch() }
+    }
+
+    var footprint: Int {
+        // The indexes also have the partitions that are being revoked, and never give back their capacity.
+        let indexBytes = (owners.capacity + heirs.capacity) * Footprint.partition / 4
+        return head.footprint + memberBytes + max(assignmentBytes, indexBytes) + matchBytes
     }
 
     func memberName(_ id: String) -> MemberName { MemberName(group: name, member: id) }
@@ -141,6 +156,7 @@ struct ConsumerGroup: Sendable {
         count(member.subscription, by: 1)
         if member.isClassic { classicCount += 1 }
         members[id] = member
+        memberBytes += member.footprintInConsumerGroup
         changes.members.insert(id)
         if head.emptySince != 0 {
             head.emptySince = 0
@@ -162,6 +178,7 @@ struct ConsumerGroup: Sendable {
         }
         if let instance = member.instance, instances[instance] == id { instances[instance] = nil }
         earlyReports[id] = nil
+        memberBytes -= member.footprintInConsumerGroup
         count(member.subscription, by: -1)
         if member.isClassic { classicCount -= 1 }
         for partition in member.target { heirs[partition] = nil }
@@ -178,7 +195,8 @@ struct ConsumerGroup: Sendable {
             head.emptySince = max(context.wallClock, 1)
             head.assignmentEpoch = head.epoch
             head.knownTopics = sharedTopics
-            sharedTopics = [:]
+            (sharedTopics, owners, heirs, members) = ([:], [:], [:], [:])
+            (assignmentBytes, matchBytes, isCapped) = (0, 0, false)
             context.deadlines.cancel(.assignment(group: name))
         }
     }
@@ -190,6 +208,10 @@ struct ConsumerGroup: Sendable {
             // The pattern was checked when the member joined.
             count.pattern = try? TopicPattern(subscription.pattern)
         }
+        // Members with the same subscription share its compiled pattern.
+        if count.members == 0 || count.members + change == 0 {
+            memberBytes += change * (count.pattern?.cost ?? 0) * Footprint.patternInstruction
+        }
         count.members += change
         subscriptions[subscription] = count.members > 0 ? count : nil
     }
@@ -197,6 +219,7 @@ struct ConsumerGroup: Sendable {
     /// Puts what a member now says of itself in the place of what it said before.
     mutating func update(_ id: String, to member: GroupMember) {
         guard let old = members.updateValue(member, forKey: id) else { return }
+        memberBytes += member.footprintInConsumerGroup - old.footprintInConsumerGroup
         changes.members.insert(id)
         if old.subscription != member.subscription {
             count(member.subscription, by: 1)

@@ -2,7 +2,7 @@ internal import Coordination
 internal import Essentials
 
 extension GroupCoordinator {
-    /// Traps if the value contradicts itself, or breaks G1, G2, G3 or G7.
+    /// Traps if the value contradicts itself, or breaks G1, G2, G3, G7 or X5.
     ///
     /// It looks at everything, so it is for simulators only.
     package func checkInvariants() {
@@ -15,6 +15,11 @@ extension GroupCoordinator {
         for (name, group) in classics {
             invariant(consumers[name] == nil, "group \(name) has two protocols")
             group.checkInvariants(context)
+        }
+        for name in Set(offsets.keys).union(consumers.keys).union(classics.keys) {
+            invariant(
+                context.accounts.bytes(of: name) == footprint(of: name),
+                "X5: group \(name) is not charged for what it holds")
         }
         for (stream, name) in context.streams {
             invariant(
@@ -78,6 +83,12 @@ extension ConsumerGroup {
         invariant(classicCount == self.classicCount, "classic members are miscounted")
         invariant(instances == self.instances, "the index of instance ids is wrong")
         invariant(subscribed == subscriptions.mapValues(\.members), "subscriptions are miscounted")
+        let patterns = subscriptions.values.reduce(0) { $0 + ($1.pattern?.cost ?? 0) }
+        invariant(
+            memberBytes
+                == members.values.reduce(patterns * Footprint.patternInstruction) {
+                    $0 + $1.footprintInConsumerGroup
+                }, "X5: the footprints of the members are miscounted")
         invariant(streams.keys.allSatisfy { members[$0] != nil }, "a stream without a member")
         invariant(members.isEmpty == (head.emptySince != 0), "an empty group does not know it")
         if head.assignmentEpoch == head.epoch {
@@ -107,6 +118,7 @@ extension ClassicGroup {
             invariant(member.epoch <= head.epoch, "G3: \(id) is ahead of its group")
         }
         invariant(instances == self.instances, "the index of instance ids is wrong")
+        invariant(footprint == currentFootprint, "X5: the footprint of \(name) is out of date")
         let waiting = Set(joins.keys).union(syncs.keys)
         invariant(waiting.isSubset(of: members.keys), "somebody waits who is no member")
         invariant(

@@ -36,6 +36,7 @@ extension GroupCoordinator {
             try consumers[request.group]?.hear(request, &context)
             return request.member
         }
+        context.isGroupNew = isNew(request.group)
         beginGrownTopics(of: request.group)
         if let id = try consumers[request.group]?.join(request, &context) { return id }
         guard let classic = classics[request.group] else {
@@ -45,6 +46,7 @@ extension GroupCoordinator {
             return id
         }
         // From now on the coordinator shares out the partitions, for the classic members too.
+        try context.admit(classic.growthAsConsumerGroup, to: request.group)
         var group = try ConsumerGroup(classic, context.topics)
         let id = try group.join(request, &context)
         classic.dismissCalls(&context)
@@ -118,6 +120,7 @@ extension GroupCoordinator {
         let (name, id) = (request.id.group, request.id)
         try checkGroupName(name)
         try checkMemberNames(id.member, id.instance)
+        context.isGroupNew = isNew(name)
         if consumers[name]?.members.isEmpty == false {
             if id.member.isEmpty, id.instance == nil, request.requiresKnownMemberID {
                 return .classicMemberID(context.newMemberID(for: request.client))

@@ -5,7 +5,7 @@ extension GroupCoordinator {
     // MARK: Commits
 
     mutating func commit(_ request: OffsetCommitRequest) throws(Failure) -> GroupAnswer {
-        let results = try check(request)
+        let results = admit(try check(request), to: request.group)
         for case .success(let committed) in results { store(committed, of: request.group) }
         return .committed(results.map(\.refusal))
     }
@@ -21,6 +21,26 @@ extension GroupCoordinator {
         let committer = fencing ? try committer(request) : nil
         return request.entries.map { entry in
             Result { () throws(Failure) in try offset(of: entry, by: committer) }
+        }
+    }
+
+    /// Refuses the offsets that would make the group grow, if they do not fit; the others are committed all the same.
+    mutating func admit(
+        _ results: [Result<CommittedOffset, Failure>], to group: String
+    ) -> [Result<CommittedOffset, Failure>] {
+        let known = offsets[group]
+        let growth = { (new: CommittedOffset) in
+            max(0, new.footprint - (known?[new.partition]?.footprint ?? 0))
+        }
+        var sum = 0
+        for case .success(let committed) in results { sum += growth(committed) }
+        do throws(Failure) {
+            try context.accounts.admit(
+                sum, to: group, by: context.caller, isNew: isNew(group),
+                else: .invalidCommitOffsetSize)
+            return results
+        } catch {
+            return results.map { $0.flatMap { growth($0) > 0 ? .failure(error) : .success($0) } }
         }
     }
 
@@ -113,14 +133,20 @@ extension GroupCoordinator {
     }
 
     /// Notes that the group has read nothing of these, unless it has committed something there.
+    ///
+    /// If that does not fit the limit, members begin where their own configuration says, as in Kafka.
     mutating func begin(_ partitions: [TopicPartition], of group: String) {
+        var starts: [CommittedOffset] = []
         for partition in partitions.sorted() where offsets[group]?[partition] == nil {
             guard let topic = context.topics.topic(partition.topic) else { continue }
-            let start = CommittedOffset(
-                partition: partition, topicName: topic.name, offset: 0,
-                committedAt: context.wallClock)
-            store(start, of: group)
+            starts.append(
+                CommittedOffset(
+                    partition: partition, topicName: topic.name, offset: 0,
+                    committedAt: context.wallClock))
         }
+        guard context.allows(starts.reduce(0) { $0 + $1.footprint }, to: group) else { return }
+        for start in starts { store(start, of: group) }
+        charge(group)
     }
 
     // MARK: Deletion
@@ -179,9 +205,10 @@ extension GroupCoordinator {
             consumers.removeValue(forKey: group) != nil
             || classics.removeValue(forKey: group).map { !$0.isVoid } == true
         if isOnRecord { context.output.records.append(.groupRemoved(group)) }
+        charge(group)
     }
 
-    private func exists(_ group: String) -> Bool {
+    func exists(_ group: String) -> Bool {
         offsets[group] != nil || consumers[group] != nil || classics[group] != nil
             || pending[group] != nil
     }

@@ -22,15 +22,20 @@ extension GroupCoordinator {
     ) throws(Failure) -> GroupAnswer {
         // Producers of old say nothing of the member that has read the records (KIP-447).
         let isFenced = !request.member.isEmpty || request.epoch >= 0
-        let results = try check(request, fencing: isFenced)
         let group = request.group
+        let results = admit(try check(request, fencing: isFenced), to: group)
+        defer { charge(group) }
         let known = pending[group]?[producerID].flatMap { $0.number == number ? $0.offsets : nil }
         let all = (known ?? []) + results.compactMap { try? $0.get() }
         if !all.isEmpty {
             let newest = Dictionary(all.map { ($0.partition, $0) }, uniquingKeysWith: { $1 })
             let next = PendingOffsets(
                 number: number, offsets: newest.values.sorted { $0.partition < $1.partition })
+            try pendingAccounts.admit(
+                next.footprint - (pending[group]?[producerID]?.footprint ?? 0), to: group,
+                by: context.caller, else: .throttlingQuotaExceeded)
             pending[group, default: [:]][producerID] = next
+            chargePending(of: group)
             context.output.records.append(.pending(group: group, producerID: producerID, next))
         }
         return .committed(results.map(\.refusal))
@@ -56,6 +61,7 @@ extension GroupCoordinator {
     mutating func removePending(of group: String, producerID: Int64) {
         pending[group]?[producerID] = nil
         if pending[group]?.isEmpty == true { pending[group] = nil }
+        chargePending(of: group)
         context.output.records.append(.pending(group: group, producerID: producerID, nil))
     }
 }

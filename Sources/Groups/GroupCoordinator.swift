@@ -1,4 +1,4 @@
-internal import Coordination
+package import Coordination
 package import Essentials
 
 /// The groups of one partition of `__consumer_offsets`: their members, who has which partition, and how far
@@ -13,6 +13,7 @@ package import Essentials
 package struct GroupCoordinator: Sendable {
     /// What the log says of a group that is not loaded yet.
     private struct StoredGroup: Sendable {
+        var owner = Principal.anonymous
         var head: GroupHead?
         var members: [String: GroupMember] = [:]
     }
@@ -26,23 +27,43 @@ package struct GroupCoordinator: Sendable {
     var offsets: [String: GroupOffsets] = [:]
     /// What open transactions are going to commit, by group and producer id.
     var pending: [String: [Int64: PendingOffsets]] = [:]
+    /// Charged apart from the groups, so that those never block a transaction.
+    var pendingAccounts: StateAccounts
     private var stored: [String: StoredGroup] = [:]
 
     package var settings: GroupSettings { context.settings }
 
-    /// - Parameter seed: for the ids of members that have none; a random one, but in tests.
+    /// - Parameters:
+    ///   - quota: limits the groups with their members and offsets.
+    ///   - transactionQuota: limits the offsets of open transactions.
+    ///   - seed: for the ids of members that have none; a random one, but in tests.
     package init(
-        settings: GroupSettings, topics: any GroupTopics,
+        settings: GroupSettings, topics: any GroupTopics, quota: StateQuota? = nil,
+        transactionQuota: StateQuota? = nil,
         seed: UInt64 = .random(in: .min ... .max)
     ) {
         context = StepContext(
-            settings: settings, topics: topics, generator: SeededGenerator(seed: seed))
+            settings: settings, topics: topics, generator: SeededGenerator(seed: seed),
+            accounts: StateAccounts(quota))
+        pendingAccounts = StateAccounts(transactionQuota)
+    }
+
+    /// Frees what is charged to the quotas, before the value is thrown away.
+    package mutating func close() {
+        context.accounts.close()
+        pendingAccounts.close()
+    }
+
+    /// A record of the last step as it is to be written, with its group's owner.
+    package func encoded(_ record: GroupRecord) -> StoredRecord {
+        record.encoded().owned(by: context.accounts.owner(of: record.group))
     }
 
     // MARK: Loading
 
     /// Takes a committed record into account, before `loaded`.
-    package mutating func replay(_ record: GroupRecord) {
+    package mutating func replay(_ record: GroupRecord, owner: Principal = .anonymous) {
+        stored[record.group, default: StoredGroup()].owner = owner
         switch record {
         case .offset(let group, let committed):
             offsets[group, default: GroupOffsets()].set(committed)
@@ -60,15 +81,26 @@ package struct GroupCoordinator: Sendable {
         case .memberRemoved(let group, let id):
             stored[group]?.members[id] = nil
         }
+        // The log may hold far more deleted groups than there ever were at a time.
+        let name = record.group
+        if offsets[name]?.isEmpty == true { offsets[name] = nil }
+        if !exists(name), stored[name]?.head == nil, stored[name]?.members.isEmpty == true {
+            stored[name] = nil
+        }
     }
 
     /// All records are here: the members that they name have a whole session to be heard of again.
     package mutating func loaded(now: MonotonicTime, wallClock: Int64) -> GroupOutput {
         begin(now, wallClock)
-        offsets = offsets.filter { !$0.value.isEmpty }
         removeOffsetsOfDeletedTopics()
         for (name, group) in stored.sorted(by: { $0.key < $1.key }) {
-            guard group.head != nil || !group.members.isEmpty else { continue }
+            context.accounts.setOwner(group.owner, of: name)
+            pendingAccounts.setOwner(group.owner, of: name)
+            chargePending(of: name)
+            guard group.head != nil || !group.members.isEmpty else {
+                charge(name)
+                continue
+            }
             if let head = group.head, head.classic != nil {
                 classics[name] = ClassicGroup(
                     name: name, head: head, members: group.members, &context)
@@ -89,11 +121,14 @@ package struct GroupCoordinator: Sendable {
 
     // MARK: Steps
 
-    /// - Parameter wallClock: milliseconds since 1970.
+    /// - Parameters:
+    ///   - caller: who is charged if the input makes a group grow; without one, the group's owner.
+    ///   - wallClock: milliseconds since 1970.
     package mutating func step(
-        _ input: GroupInput, now: MonotonicTime, wallClock: Int64
+        _ input: GroupInput, by caller: Principal? = nil, now: MonotonicTime, wallClock: Int64
     ) -> GroupOutput {
         begin(now, wallClock)
+        (context.caller, context.isGroupNew) = (caller, false)
         switch input {
         case .join(let request, let stream, let releasesAtOnce):
             var open = ConsumerGroup.OpenStream(stream: stream, releasesAtOnce: releasesAtOnce)
@@ -154,6 +189,11 @@ package struct GroupCoordinator: Sendable {
     }
 
     private mutating func end() -> GroupOutput {
+        var last: String?
+        for record in context.output.records where record.group != last {
+            last = record.group
+            charge(record.group)
+        }
         if !context.deadlines.contains(.retention),
             !consumers.isEmpty || !classics.isEmpty || !offsets.isEmpty
         {
@@ -190,6 +230,7 @@ package struct GroupCoordinator: Sendable {
         let unstable = unstablePartitions(of: group)
         consumers[group]?.settle(
             speaker: speaker, offsets: offsets[group], unstable: unstable, &context)
+        charge(group)
     }
 
     /// When `tick` is due; `nil` while nothing runs out.

@@ -6,6 +6,10 @@ struct GroupOffsets: Sendable {
     /// Records have the names of topics as keys: each name stands for its newest topic only.
     private var ids: [String: TopicID] = [:]
 
+    /// The sum of the footprints of the offsets.
+    private var offsetBytes = 0
+
+    var footprint: Int { offsetBytes + byTopic.count * Footprint.topicOfOffsets }
     var isEmpty: Bool { byTopic.isEmpty }
     var topics: Dictionary<TopicID, [Int32: CommittedOffset]>.Keys { byTopic.keys }
 
@@ -22,9 +26,12 @@ struct GroupOffsets: Sendable {
         let topic = committed.partition.topic
         // A topic that was made again: what the group had read of the old one is void.
         if let old = ids.updateValue(topic, forKey: committed.topicName), old != topic {
-            byTopic[old] = nil
+            offsetBytes -=
+                byTopic.removeValue(forKey: old)?.values.reduce(0) { $0 + $1.footprint } ?? 0
         }
-        byTopic[topic, default: [:]][committed.partition.partition] = committed
+        let replaced = byTopic[topic, default: [:]].updateValue(
+            committed, forKey: committed.partition.partition)
+        offsetBytes += committed.footprint - (replaced?.footprint ?? 0)
     }
 
     @discardableResult
@@ -32,6 +39,7 @@ struct GroupOffsets: Sendable {
         guard
             let removed = byTopic[partition.topic]?.removeValue(forKey: partition.partition)
         else { return nil }
+        offsetBytes -= removed.footprint
         if byTopic[partition.topic]?.isEmpty == true {
             byTopic[partition.topic] = nil
             ids[removed.topicName] = nil

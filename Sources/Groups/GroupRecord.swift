@@ -36,4 +36,13 @@ package enum GroupRecord: Equatable, Sendable {
     case groupRemoved(String)
     case member(group: String, id: String, GroupMember)
     case memberRemoved(group: String, id: String)
+
+    var group: String {
+        switch self {
+        case .offset(let group, _), .offsetRemoved(let group, _, _), .pending(let group, _, _),
+            .group(let group, _), .groupRemoved(let group), .member(let group, _, _),
+            .memberRemoved(let group, _):
+            group
+        }
+    }
 }

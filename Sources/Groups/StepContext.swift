@@ -15,6 +15,11 @@ struct StepContext: Sendable {
     /// The members whose streams are open.
     var streams: [MemberStream: MemberName] = [:]
     var generator: SeededGenerator
+    var accounts: StateAccounts
+    /// Whose request this step is; `nil` if the coordinator acts by itself.
+    var caller: Principal?
+    /// Whether that request is a join that creates its group.
+    var isGroupNew = false
 
     /// An id for a member that has none; it begins with the client's name, so that people recognise it.
     mutating func newMemberID(for client: ClientIdentity) -> String {

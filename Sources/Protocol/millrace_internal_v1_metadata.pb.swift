@@ -381,6 +381,9 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// From level 2 on: the id of the request that created it, by which its repetition is known.
     package var requestID: Data = Data()
 
+    /// From level 7 on: the principal that its partitions count against; empty for ANONYMOUS.
+    package var owner: String = String()
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -1195,7 +1198,7 @@ nonisolated extension WireMetadataRecord.BrokerChange: SwiftProtobuf.Message, Sw
 
 nonisolated extension WireMetadataRecord.Topic: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireMetadataRecord.protoMessageName + ".Topic"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}topic_id\0\u{3}request_id\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}topic_id\0\u{3}request_id\0\u{1}owner\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1206,6 +1209,7 @@ nonisolated extension WireMetadataRecord.Topic: SwiftProtobuf.Message, SwiftProt
       case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self.topicID) }()
       case 3: try { try decoder.decodeSingularBytesField(value: &self.requestID) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.owner) }()
       default: break
       }
     }
@@ -1221,6 +1225,9 @@ nonisolated extension WireMetadataRecord.Topic: SwiftProtobuf.Message, SwiftProt
     if !self.requestID.isEmpty {
       try visitor.visitSingularBytesField(value: self.requestID, fieldNumber: 3)
     }
+    if !self.owner.isEmpty {
+      try visitor.visitSingularStringField(value: self.owner, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1228,6 +1235,7 @@ nonisolated extension WireMetadataRecord.Topic: SwiftProtobuf.Message, SwiftProt
     if lhs.name != rhs.name {return false}
     if lhs.topicID != rhs.topicID {return false}
     if lhs.requestID != rhs.requestID {return false}
+    if lhs.owner != rhs.owner {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -34,8 +34,8 @@ struct Backlog: Sendable {
     /// first also when an earlier record of its key is redelivered.
     private var keys = OffsetIndex()
     private var records: [Offset: Record] = [:]
-    private var cachedBytes = 0
 
+    private(set) var cachedBytes = 0
     private(set) var isOrderedByKey = false
     private(set) var count = 0
     /// The size of the cached records that are ready.

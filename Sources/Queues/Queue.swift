@@ -21,12 +21,14 @@ package struct Queue: Sendable {
         var dueTime: Int64
         var hasReady: Bool
         var unfinishedCount: Int
+        var recordBytes: Int
 
         init(_ partition: QueuePartition) {
             lockEnd = partition.backlog.firstLock?.end ?? .distantFuture
             dueTime = partition.backlog.firstDueTime ?? .max
             hasReady = partition.backlog.readyBytes > 0
             unfinishedCount = partition.backlog.count
+            recordBytes = partition.recordBytes
         }
     }
 
@@ -34,6 +36,7 @@ package struct Queue: Sendable {
     package internal(set) var settings = QueueSettings()
     /// In all partitions.
     private(set) var unfinishedCount = 0
+    private var recordBytes = 0
     package private(set) var partitions: [TopicPartition: QueuePartition] = [:]
     /// The longest waiting first.
     var waiting: [Waiting] = []
@@ -55,6 +58,8 @@ package struct Queue: Sendable {
     /// When the records in memory are dropped, unless a worker asks before.
     private var idleAt = MonotonicTime.distantFuture
 
+    /// About the memory for a group, for one of its partitions, or for a pending read (X5).
+    static let unitBytes = 2_048
     private static let idleTime = Duration.seconds(60)
     private static let probeInterval = Duration.seconds(10)
     /// A read that has not failed again for this long is no longer being tried.
@@ -63,6 +68,8 @@ package struct Queue: Sendable {
     init(name: String) {
         self.name = name
     }
+
+    var footprint: Int { (1 + partitions.count + reading.count) * Self.unitBytes + recordBytes }
 
     /// Those that hold records or wait for some.
     package var workers: [String] {
@@ -87,8 +94,11 @@ package struct Queue: Sendable {
     }
 
     /// How much of a partition is read at a time, so that all of them together keep some tens of megabytes at most.
-    private var readBytes: Int {
-        min(256 << 10, max(1 << 10, (8 << 20) / max(1, partitions.count)))
+    ///
+    /// Reads shrink as the owner's quota fills, so that caches make way and the group still makes progress.
+    private func readBytes(_ limits: QueueLimits) -> Int {
+        let usual = min(256 << 10, (8 << 20) / max(1, partitions.count))
+        return max(1 << 10, limits.isOverQuota ? 0 : limits.fill >= 0.5 ? usual / 16 : usual)
     }
 
     // MARK: Changes
@@ -111,7 +121,9 @@ package struct Queue: Sendable {
     mutating func remove(_ id: TopicPartition) -> (header: StoredRecord, pages: [StoredRecord]) {
         let key = QueueRecord.Key(group: name, id: id)
         let slots = partitions.removeValue(forKey: id)?.layout.usedSlots ?? []
-        unfinishedCount -= summaries.removeValue(forKey: id)?.unfinishedCount ?? 0
+        let summary = summaries.removeValue(forKey: id)
+        unfinishedCount -= summary?.unfinishedCount ?? 0
+        recordBytes -= summary?.recordBytes ?? 0
         changed.remove(id)
         return (key.header(nil), slots.map { key.page($0, nil) })
     }
@@ -138,6 +150,7 @@ package struct Queue: Sendable {
         let summary = Summary(partitions.values[index])
         let old = summaries.updateValue(summary, forKey: id)
         unfinishedCount += summary.unfinishedCount - (old?.unfinishedCount ?? 0)
+        recordBytes += summary.recordBytes - (old?.recordBytes ?? 0)
         unsettled.insert(id)
         return result
     }
@@ -161,7 +174,11 @@ package struct Queue: Sendable {
             let isRepeated = earlier.map { time.now < $0.latest + Self.failureLifetime } ?? false
             readFailures[key] = RepeatedFailure(
                 reason, at: time.now, after: isRepeated ? earlier : nil)
-        case .records(let records, let end):
+        case .records(var records, var end):
+            // The read may have begun long before the quota filled.
+            if limits.isOverQuota, records.count > 1, read.maxBytes > readBytes(limits) {
+                (records, end) = ([records[0]], records[1].offset)
+            }
             change(read.partition) { $0.take(records, of: read, to: end, limits, at: time) }
             justRead.insert(read.partition)
         case .bounds(let start, let end) where partitions[read.partition] != nil:
@@ -189,7 +206,7 @@ package struct Queue: Sendable {
         where summary.lockEnd <= time.now || summary.dueTime <= time.wallClock {
             unsettled.insert(id)
         }
-        for id in unsettled.sorted() { advance(id, to: time, &output) }
+        for id in unsettled.sorted() { advance(id, to: time, limits, &output) }
         if !waiting.isEmpty { serveWorkers(at: time, limits, &output) }
         // The search for a ready record goes on between the calls of workers that poll without waiting.
         if idleAt != .distantFuture {
@@ -208,7 +225,7 @@ package struct Queue: Sendable {
     }
 
     private mutating func advance(
-        _ id: TopicPartition, to time: Moment, _ output: inout QueueOutput
+        _ id: TopicPartition, to time: Moment, _ limits: QueueLimits, _ output: inout QueueOutput
     ) {
         let (name, settings) = (name, settings)
         var missing: Offset?
@@ -221,7 +238,7 @@ package struct Queue: Sendable {
                         reason: reason, topic: settings.deadLetterTopic))
             }
         }
-        if let missing { read(id, .again, at: missing, &output) }
+        if let missing { read(id, .again, at: missing, limits, &output) }
     }
 
     private mutating func serveWorkers(
@@ -254,18 +271,20 @@ package struct Queue: Sendable {
         guard time.now >= probeAt else { return }
         probeAt = time.now + Self.probeInterval
         for id in wanted.joined() where partitions[id]?.isFull(limits) == true {
-            read(id, .bounds, at: 0, &output)
+            read(id, .bounds, at: 0, limits, &output)
         }
     }
 
     private mutating func readOn(
         _ id: TopicPartition, _ limits: QueueLimits, _ output: inout QueueOutput
     ) {
-        guard let (again, ahead) = partitions[id]?.wantedReads(limits, maxBytes: readBytes) else {
-            return read(id, .bounds, at: 0, &output)
+        guard let (again, ahead) = partitions[id]?.wantedReads(limits, maxBytes: readBytes(limits))
+        else {
+            if !limits.isOverQuota { read(id, .bounds, at: 0, limits, &output) }
+            return
         }
-        if let again { read(id, .again, at: again, &output) }
-        if let ahead { read(id, .ahead, at: ahead, &output) }
+        if let again { read(id, .again, at: again, limits, &output) }
+        if let ahead { read(id, .ahead, at: ahead, limits, &output) }
     }
 
     private mutating func hand(to request: Acquisition, at time: Moment) -> [Acquired.Delivery] {
@@ -292,10 +311,13 @@ package struct Queue: Sendable {
     }
 
     private mutating func read(
-        _ id: TopicPartition, _ kind: QueueRead.Kind, at offset: Offset, _ output: inout QueueOutput
+        _ id: TopicPartition, _ kind: QueueRead.Kind, at offset: Offset, _ limits: QueueLimits,
+        _ output: inout QueueOutput
     ) {
         guard reading.insert(Reading(partition: id, kind: kind)).inserted else { return }
         output.reads.append(
-            QueueRead(group: name, partition: id, kind: kind, offset: offset, maxBytes: readBytes))
+            QueueRead(
+                group: name, partition: id, kind: kind, offset: offset, maxBytes: readBytes(limits))
+        )
     }
 }

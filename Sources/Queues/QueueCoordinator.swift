@@ -19,12 +19,19 @@ package struct QueueCoordinator: Sendable {
     private var changed: Set<String> = []
     private var records: [[StoredRecord]] = []
     private var limits = QueueLimits()
+    private var accounts: StateAccounts
     /// Empty after `loaded`.
     private var stored: [QueueRecord.Key: QueuePartition.Stored] = [:]
     /// In all groups.
     package private(set) var unfinishedCount = 0
 
-    package init() {}
+    /// - Parameter quota: limits the groups with their partitions and cached records.
+    package init(quota: StateQuota? = nil) {
+        accounts = StateAccounts(quota)
+    }
+
+    /// Frees what is charged to the quota, before the value is thrown away.
+    package mutating func close() { accounts.close() }
 
     /// Says what the next steps may do.
     ///
@@ -43,9 +50,13 @@ package struct QueueCoordinator: Sendable {
     package mutating func replay(_ record: StoredRecord) throws(Failure) {
         switch try QueueRecord(record) {
         case nil: break
-        case .settings(let group, nil): queues[group] = nil
+        case .settings(let group, nil):
+            queues[group] = nil
+            accounts.charge(0, for: group)
         case .settings(let group, let settings?):
             queues[group, default: Queue(name: group)].settings = settings
+            accounts.setOwner(record.owner, of: group)
+            accounts.charge(Queue.unitBytes, for: group)
         case .header(let key, let header): stored[key, default: .init()].header = header
         case .page(let key, let slot, let entries):
             // This broker's metadata may be older than those of the coordinator before it.
@@ -90,10 +101,10 @@ package struct QueueCoordinator: Sendable {
 
     /// Hands out what can be after all steps so far.
     package mutating func settle(at time: Moment) -> QueueOutput {
-        let limits = limits
         var output = output
         self.output = QueueOutput()
         for group in unsettled.sorted() {
+            let limits = limits(of: group)
             guard let next = change(group, { $0.settle(at: time, limits, &output) }) else {
                 continue
             }
@@ -112,11 +123,12 @@ package struct QueueCoordinator: Sendable {
 
     /// The answer is among the output, now or later.
     package mutating func acquire(
-        _ request: Acquisition, in group: String, _ call: CallNumber, at time: Moment
+        _ request: Acquisition, in group: String, by caller: Principal? = nil, _ call: CallNumber,
+        at time: Moment
     ) {
         do throws(Failure) {
             try Self.check(worker: request.worker)
-            try make(group)
+            try make(group, reading: request.partitions, by: caller)
         } catch {
             return output.answers.append((call, .failure(error)))
         }
@@ -183,13 +195,13 @@ package struct QueueCoordinator: Sendable {
 
     /// Changes a group's settings; one that does not exist is made by that.
     package mutating func configure(
-        _ group: String, _ body: (inout QueueSettings) -> Void
+        _ group: String, by caller: Principal? = nil, _ body: (inout QueueSettings) -> Void
     ) throws(Failure) -> QueueSettings {
         var settings = queues[group]?.settings ?? QueueSettings()
         body(&settings)
         try settings.validate()
-        try make(group)
-        records.append([QueueRecord.stored(settings, of: group)])
+        try make(group, reading: [], by: caller)
+        store(settings, of: group)
         change(group) { queue in
             queue.settings = settings
             queue.changeAll { $0.backlog.order(byKey: settings.isOrderedByKey) }
@@ -207,7 +219,7 @@ package struct QueueCoordinator: Sendable {
             throw Failure(.invalidRequest, "offsets begin with 0")
         }
         _ = try queue(group)
-        let isDone = change(group) { [limits] queue in
+        let isDone = change(group) { [limits = limits(of: group)] queue in
             queue.change(id) { partition in offsets.allSatisfy { partition.redeliver($0, limits) } }
                 ?? true
         }
@@ -231,6 +243,7 @@ package struct QueueCoordinator: Sendable {
         records.append(removed.map(\.header) + [QueueRecord.stored(nil, of: group)])
         records += removed.flatMap(\.pages).map { [$0] }
         queues[group] = nil
+        accounts.charge(0, for: group)
         deadlines.cancel(group)
     }
 
@@ -244,20 +257,46 @@ package struct QueueCoordinator: Sendable {
 
     /// Why a group does not make progress, in the order of its partitions.
     package func blockages(of group: String, at time: Moment) -> [(TopicPartition, QueueBlockage)] {
-        queues[group]?.blockages(limits, at: time) ?? []
+        queues[group]?.blockages(limits(of: group), at: time) ?? []
     }
 
-    private mutating func make(_ group: String) throws(Failure) {
+    /// Creates a group unless it exists.
+    ///
+    /// A request is not refused if the group has one of its partitions. The others are added while there is room.
+    ///
+    /// - Throws: `GROUP_MAX_SIZE_REACHED` if the group or the partitions do not fit the limit.
+    private mutating func make(
+        _ group: String, reading partitions: [TopicPartition], by caller: Principal?
+    ) throws(Failure) {
         try checkGroupName(group)
-        guard queues[group] == nil else { return }
-        queues[group] = Queue(name: group)
-        records.append([QueueRecord.stored(QueueSettings(), of: group)])
+        guard !partitions.contains(where: { queues[group]?.partitions[$0] != nil }) else { return }
+        let (isNew, owner) = (queues[group] == nil, accounts.owner(of: group))
+        try accounts.admit(
+            (2 * partitions.count + (isNew ? 1 : 0)) * Queue.unitBytes, to: group, by: caller,
+            isNew: isNew, else: .groupMaxSizeReached)
+        if isNew { queues[group] = Queue(name: group) }
+        guard isNew || accounts.owner(of: group) != owner else { return }
+        store(queues[group]?.settings ?? QueueSettings(), of: group)
+    }
+
+    /// Writes a group's settings, whose record also has its owner.
+    private mutating func store(_ settings: QueueSettings, of group: String) {
+        let record = QueueRecord.stored(settings, of: group)
+        records.append([record.owned(by: accounts.owner(of: group))])
+    }
+
+    private func limits(of group: String) -> QueueLimits {
+        var limits = limits
+        limits.fill = accounts.fill(of: group)
+        return limits
     }
 
     // MARK: What the shell tells
 
     package mutating func take(_ outcome: QueueRead.Outcome, of read: QueueRead, at time: Moment) {
-        change(read.group) { [limits] in $0.take(outcome, of: read, limits, at: time) }
+        change(read.group) { [limits = limits(of: read.group)] in
+            $0.take(outcome, of: read, limits, at: time)
+        }
     }
 
     /// Records why a dead letter was not written; `buried` follows when it is to be tried again.
@@ -285,6 +324,10 @@ package struct QueueCoordinator: Sendable {
         where queues[group]?.partitions.keys.contains(where: { $0.topic == new.first?.topic })
             == true
         {
+            let growth = new.count * Queue.unitBytes
+            guard
+                (try? accounts.admit(growth, to: group, by: nil, else: .groupMaxSizeReached)) != nil
+            else { continue }
             change(group) { queue in
                 for id in new { queue.begin(id, at: 0) }
             }
@@ -324,6 +367,7 @@ package struct QueueCoordinator: Sendable {
         unfinishedCount += queue.unfinishedCount - before
         unsettled.insert(group)
         if !queue.changed.isEmpty { changed.insert(group) }
+        accounts.charge(queue.footprint, for: group)
         queues[group] = queue
         return result
     }

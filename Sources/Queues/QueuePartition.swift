@@ -29,6 +29,8 @@ package struct QueuePartition: Sendable {
     ///
     /// Redelivery may double them, and releases before metadata level 7 load no more than that.
     static let maxInlineEntries = 10_000
+    /// With this many unfinished records, a partition is not read further while its group's owner is over its quota.
+    private static let backlogOverQuota = 100
     /// The most dead letters that are being written at a time.
     private static let maxDeadLetters = 1_000
     /// A delayed record is cached if it is due within this many milliseconds.
@@ -117,7 +119,11 @@ package struct QueuePartition: Sendable {
     /// Whether a limit keeps the group from reading new records.
     func isFull(_ limits: QueueLimits) -> Bool {
         backlog.count >= Self.guaranteedBacklog && !limits.mayGrow
+            || backlog.count >= Self.backlogOverQuota && limits.isOverQuota
     }
+
+    /// About the memory for the cache, and for the part of the backlog that `QueueLimits.hasRoom` does not limit.
+    var recordBytes: Int { backlog.cachedBytes + 100 * min(backlog.count, Self.guaranteedBacklog) }
 
     /// Where to read unfinished records again and where to read new ones, so that about `maxBytes` are ready.
     func wantedReads(_ limits: QueueLimits, maxBytes: Int) -> (again: Offset?, ahead: Offset?) {
@@ -235,7 +241,8 @@ package struct QueuePartition: Sendable {
         guard offset < next else { return true }
         if let entry = backlog[offset] { return entry.isAvailable || entry.worker != nil }
         // More than are read ahead, so that there is room for these behind a long backlog.
-        guard limits.mayGrow || backlog.count < 2 * Self.maxInlineEntries else { return false }
+        guard limits.mayGrow || backlog.count < 2 * Self.maxInlineEntries, !limits.isOverQuota
+        else { return false }
         backlog.set(QueueEntry(offset: offset))
         hasChanged = true
         return true

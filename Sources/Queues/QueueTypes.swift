@@ -45,6 +45,10 @@ struct QueueLimits: Sendable {
     var usesPages = false
     /// The broker tracks fewer unfinished records than its limit.
     var hasRoom = true
+    /// How much of the limit on share groups the group's owner uses; 1 is all of it (X5).
+    var fill = 0.0
+
+    var isOverQuota: Bool { fill >= 1 }
 
     /// Whether a backlog may grow beyond `QueuePartition.guaranteedBacklog`.
     var mayGrow: Bool { usesPages && hasRoom }

@@ -157,12 +157,14 @@ package struct ProducerStates: Sendable {
     /// Both conditions count, since clients choose the timestamps: one that writes old records is not idle.
     @discardableResult
     package mutating func expire(before cutoff: Int64, belowOffset limit: Offset) -> Int {
-        let idle = producers.filter { _, state in
+        let isIdle = { (state: ProducerState) in
             state.transactionStart == nil && state.lastTimestamp < cutoff
                 && state.batches.last?.lastOffset ?? -1 < limit
         }
-        for id in idle.keys { producers[id] = nil }
-        return idle.count
+        let count = producers.values.count(where: isIdle)
+        // A new dictionary, because one never gives back its capacity.
+        if count > 0 { producers = producers.filter { !isIdle($0.value) } }
+        return count
     }
 
     /// Forgets an eighth of all producers: those without an open transaction whose last batch lies lowest.

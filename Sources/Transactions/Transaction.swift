@@ -1,3 +1,4 @@
+internal import Coordination
 internal import Essentials
 
 /// What is known of one transactional id: its producer, and its newest transaction.
@@ -47,6 +48,14 @@ package struct Transaction: Equatable, Sendable {
         switch phase {
         case .open, .ending: true
         case .empty, .ended: false
+        }
+    }
+
+    /// About the memory for the participants, also while their markers are written.
+    var participantBytes: Int {
+        participants.reduce(0) { sum, participant in
+            guard case .group(let name) = participant else { return sum + 128 }
+            return sum + 128 + name.footprint
         }
     }
 

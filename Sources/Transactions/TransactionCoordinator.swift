@@ -18,10 +18,14 @@ package struct TransactionCoordinator: Sendable {
     private struct Waiting: Sendable {
         var request: TransactionRequest
         var call: CallNumber
+        var caller: Principal?
     }
 
     package private(set) var transactions: [String: Transaction] = [:]
     private let settings: TransactionSettings
+    private var accounts: StateAccounts
+    /// Participants are charged apart from the ids, so that idle ids never block a transaction.
+    private var participantAccounts: StateAccounts
     private var waiting: [String: [Waiting]] = [:]
     private var deadlines = Deadlines<Due>()
     private var output = TransactionOutput()
@@ -32,8 +36,22 @@ package struct TransactionCoordinator: Sendable {
     /// How long requests wait for a transaction that is ending.
     static let patience = Duration.seconds(5)
 
-    package init(settings: TransactionSettings = TransactionSettings()) {
+    /// - Parameters:
+    ///   - quota: limits the transactional ids.
+    ///   - transactionQuota: limits the participants of unfinished transactions.
+    package init(
+        settings: TransactionSettings = TransactionSettings(), quota: StateQuota? = nil,
+        transactionQuota: StateQuota? = nil
+    ) {
         self.settings = settings
+        accounts = StateAccounts(quota)
+        participantAccounts = StateAccounts(transactionQuota)
+    }
+
+    /// Frees what is charged to the quotas, before the value is thrown away.
+    package mutating func close() {
+        accounts.close()
+        participantAccounts.close()
     }
 
     // MARK: Loading
@@ -44,6 +62,9 @@ package struct TransactionCoordinator: Sendable {
     package mutating func replay(_ record: StoredRecord) throws(Failure) {
         guard let (id, transaction) = try Transaction.read(record) else { return }
         transactions[id] = transaction
+        accounts.setOwner(record.owner, of: id)
+        participantAccounts.setOwner(record.owner, of: id)
+        charge(id)
     }
 
     /// All records are here: what the last coordinator has decided is carried out (T7).
@@ -57,10 +78,12 @@ package struct TransactionCoordinator: Sendable {
 
     // MARK: Steps
 
+    /// - Parameter caller: who is charged for what the request adds; without one, the owner of the id.
     package mutating func perform(
-        _ request: TransactionRequest, for id: String, _ call: CallNumber, at time: Moment
+        _ request: TransactionRequest, for id: String, by caller: Principal? = nil,
+        _ call: CallNumber, at time: Moment
     ) -> TransactionOutput {
-        step(at: time) { $0.serve(Waiting(request: request, call: call), for: id) }
+        step(at: time) { $0.serve(Waiting(request: request, call: call, caller: caller), for: id) }
     }
 
     /// All participants have the marker of the transaction with this number.
@@ -108,7 +131,7 @@ package struct TransactionCoordinator: Sendable {
     private mutating func serve(_ next: Waiting, for id: String) {
         do throws(Failure) {
             try checkTransactionalID(id)
-            if let done = try decide(next.request, for: id) {
+            if let done = try decide(next.request, for: id, by: next.caller) {
                 let answer = TransactionAnswer(producer: done.producer, number: done.number)
                 return output.answers.append((next.call, .success(answer)))
             }
@@ -121,11 +144,12 @@ package struct TransactionCoordinator: Sendable {
 
     /// - Returns: the state after the request; `nil` if that has to wait for a transaction that is ending.
     private mutating func decide(
-        _ request: TransactionRequest, for id: String
+        _ request: TransactionRequest, for id: String, by caller: Principal?
     ) throws(Failure) -> Transaction? {
         switch request {
         case .initialize(let timeout, let resuming, let spareID):
-            return try initialize(id, timeout: timeout, resuming: resuming, spareID: spareID)
+            return try initialize(
+                id, by: caller, timeout: timeout, resuming: resuming, spareID: spareID)
         case .add(let participants, let producer):
             return try add(participants, to: try transaction(id, of: producer), of: id)
         case .verify(let participant, let producer):
@@ -158,7 +182,8 @@ package struct TransactionCoordinator: Sendable {
     }
 
     private mutating func initialize(
-        _ id: String, timeout: Duration, resuming: ProducerEpoch?, spareID: Int64
+        _ id: String, by caller: Principal?, timeout: Duration, resuming: ProducerEpoch?,
+        spareID: Int64
     ) throws(Failure) -> Transaction? {
         guard timeout >= .milliseconds(1), timeout <= settings.maxTimeout else {
             throw Failure(
@@ -168,6 +193,7 @@ package struct TransactionCoordinator: Sendable {
         }
         let spare = ProducerEpoch(id: spareID, epoch: 0)
         guard var transaction = transactions[id] else {
+            try accounts.admit(Self.footprint(ofID: id), to: id, by: caller, else: .policyViolation)
             var first = Transaction(producer: spare, timeout: timeout)
             first.previous = resuming.map { .init(producer: $0, end: .unused, isRenewed: true) }
             return store(first, of: id)
@@ -197,6 +223,10 @@ package struct TransactionCoordinator: Sendable {
             }
             transaction.timeout = timeout
             transaction.phase = .empty
+            // An id whose owner was not stored passes to its producer.
+            if let caller, accounts.owner(of: id) == .anonymous {
+                accounts.setOwner(caller.asOwner, of: id)
+            }
             return store(transaction, of: id)
         }
     }
@@ -217,6 +247,9 @@ package struct TransactionCoordinator: Sendable {
                 "a transaction has at most \(Self.maxParticipants) partitions and groups; make several"
             )
         }
+        try participantAccounts.admit(
+            transaction.participantBytes - known.participantBytes, to: id,
+            by: accounts.owner(of: id), else: .throttlingQuotaExceeded)
         return store(transaction, of: id)
     }
 
@@ -318,10 +351,20 @@ package struct TransactionCoordinator: Sendable {
         var transaction = changed
         transaction.changedAt = time.wallClock
         let last = transactions.updateValue(transaction, forKey: id)
-        output.records.append(Transaction.record(transaction, of: id))
+        charge(id)
+        output.records.append(
+            Transaction.record(transaction, of: id).owned(by: accounts.owner(of: id)))
         // The time of an open transaction is counted once, so that a clock that steps does not change it.
         if last?.phase != .open || transaction.phase != .open { proceed(with: transaction, of: id) }
         return transaction
+    }
+
+    /// About the memory for an id without participants, in all tables that name it (X5).
+    private static func footprint(ofID id: String) -> Int { 512 + id.footprint }
+
+    private mutating func charge(_ id: String) {
+        accounts.charge(transactions[id] == nil ? 0 : Self.footprint(ofID: id), for: id)
+        participantAccounts.charge(transactions[id]?.participantBytes ?? 0, for: id)
     }
 
     /// Begins what a transaction's phase asks for.
@@ -354,6 +397,7 @@ package struct TransactionCoordinator: Sendable {
             break
         case .empty, .ended:
             transactions[id] = nil
+            charge(id)
             output.records.append(Transaction.record(nil, of: id))
         }
     }

@@ -33,6 +33,12 @@ struct TestGroups {
     var settings = GroupSettings()
     private(set) var now = MonotonicTime.zero + .seconds(1_000)
     private(set) var log: [GroupRecord] = []
+    /// The owner that each record of `log` is stored with.
+    private var owners: [Principal] = []
+    private let quota: StateQuota?
+    private let transactionQuota: StateQuota?
+    /// Whose requests the next steps are.
+    var caller = Principal.anonymous
     /// What each stream brought and was not asked about yet.
     private(set) var events: [MemberStream: [MemberEvent]] = [:]
     /// What streams ended with.
@@ -50,14 +56,20 @@ struct TestGroups {
     var checksInvariants = true
 
     /// - Parameter partitions: the number of each topic's partitions; the topics are called `a`, `b` and so on.
-    init(partitions: Int..., settings: GroupSettings = GroupSettings()) {
+    init(
+        partitions: Int..., settings: GroupSettings = GroupSettings(), quota: StateQuota? = nil,
+        transactionQuota: StateQuota? = nil
+    ) {
+        (self.quota, self.transactionQuota) = (quota, transactionQuota)
         for (index, count) in partitions.enumerated() {
             let name = String(Unicode.Scalar(UInt8(ascii: "a") + UInt8(index)))
             topics.all.append(
                 GroupTopic(id: Self.id(index), name: name, partitionCount: count))
         }
         self.settings = settings
-        coordinator = GroupCoordinator(settings: settings, topics: topics, seed: 1)
+        coordinator = GroupCoordinator(
+            settings: settings, topics: topics, quota: quota, transactionQuota: transactionQuota,
+            seed: 1)
         _ = coordinator.loaded(now: now, wallClock: wallClock)
     }
 
@@ -68,11 +80,12 @@ struct TestGroups {
     // MARK: Steps
 
     mutating func step(_ input: GroupInput) {
-        take(coordinator.step(input, now: now, wallClock: wallClock))
+        take(coordinator.step(input, by: caller, now: now, wallClock: wallClock))
     }
 
     private mutating func take(_ output: GroupOutput) {
         log += output.records
+        owners += output.records.map { quota == nil ? .anonymous : coordinator.encoded($0).owner }
         for (stream, event) in output.events {
             if case .ended(let failure) = event {
                 ended[stream] = failure
@@ -116,9 +129,12 @@ struct TestGroups {
     /// Another broker takes over, while topics change.
     mutating func takeOver(_ change: (inout TestTopics) -> Void = { _ in }) throws {
         change(&topics)
-        coordinator = GroupCoordinator(settings: settings, topics: topics, seed: 2)
-        for record in log {
-            coordinator.replay(try #require(try GroupRecord(record.encoded())))
+        coordinator.close()
+        coordinator = GroupCoordinator(
+            settings: settings, topics: topics, quota: quota, transactionQuota: transactionQuota,
+            seed: 2)
+        for (record, owner) in zip(log, owners) {
+            coordinator.replay(try #require(try GroupRecord(record.encoded())), owner: owner)
         }
         take(coordinator.loaded(now: now, wallClock: wallClock))
     }

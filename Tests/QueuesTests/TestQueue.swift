@@ -8,7 +8,8 @@ import Records
 struct TestQueue {
     static let partition = TopicPartition(topic: TopicID(high: 0, low: 1), partition: 0)
 
-    private(set) var coordinator = QueueCoordinator()
+    private(set) var coordinator: QueueCoordinator
+    private let quota: StateQuota?
     private(set) var time = Moment(now: .zero, wallClock: 1_000_000)
     /// What the partition has, and where it ends.
     var records: [Record] = []
@@ -28,7 +29,12 @@ struct TestQueue {
     private var answers: [UInt64: Acquired] = [:]
     private var calls: UInt64 = 0
 
-    init(usesPages: Bool = true, _ configure: (inout QueueSettings) -> Void = { _ in }) throws {
+    init(
+        usesPages: Bool = true, quota: StateQuota? = nil,
+        _ configure: (inout QueueSettings) -> Void = { _ in }
+    ) throws {
+        self.quota = quota
+        coordinator = QueueCoordinator(quota: quota)
         self.usesPages = usesPages
         _ = try step { coordinator, _ in try coordinator.configure("q", configure) }
     }
@@ -154,7 +160,8 @@ struct TestQueue {
 
     /// - Parameter prefix: how many records of the log the old coordinator has committed, if not all.
     mutating func takeOver(prefix: Int = .max, compacts: Bool = true) throws {
-        (coordinator, reads, unburied) = (QueueCoordinator(), [], [])
+        coordinator.close()
+        (coordinator, reads, unburied) = (QueueCoordinator(quota: quota), [], [])
         log = Array(log.prefix(prefix))
         if compacts {
             // Only the newest of each key, and no tombstones.

@@ -1,0 +1,60 @@
+import Coordination
+import Essentials
+import Queues
+import Testing
+
+/// X5.
+@Suite("Share groups stay within their limit")
+struct QueueLimitTests {
+    private let quota = StateQuota(
+        "share groups", setting: "share.state.max.bytes",
+        limit: .init(bytes: 200_000, percentPerPrincipal: 50), keepsReserve: true)
+
+    @Test func newGroupsAreRefusedAlsoByTheNextCoordinatorUntilOneIsDeleted() throws {
+        let mallory = Principal(name: "mallory")
+        var queue = try TestQueue(quota: quota)
+        func create(_ group: String, by caller: Principal) -> Bool {
+            queue.step { coordinator, _ in
+                (try? coordinator.configure(group, by: caller) { _ in }) != nil
+            }
+        }
+        let count = (0..<100).count { create("g\($0)", by: mallory) }
+        #expect((10..<50).contains(count))
+        try queue.takeOver()
+        #expect(!create("more", by: mallory))
+        #expect(create("g0", by: mallory) && create("alice's", by: Principal(name: "alice")))
+        try queue.step { coordinator, _ in try coordinator.delete("g0") }
+        #expect(create("more", by: mallory))
+    }
+
+    @Test func thePartitionsOfARequestCount() {
+        var coordinator = QueueCoordinator(quota: quota)
+        let time = Moment(now: .zero, wallClock: 0)
+        let partitions = (0..<1_000).map {
+            TopicPartition(topic: TestQueue.partition.topic, partition: $0)
+        }
+        coordinator.acquire(
+            Acquisition(worker: "w", partitions: partitions), in: "q", CallNumber(1), at: time)
+        let answer = coordinator.settle(at: time).answers.first
+        #expect(throws: Failure.self) { try answer?.result.get() }
+        #expect(coordinator.queues.isEmpty && quota.usedBytes == 0)
+    }
+
+    @Test func aGroupOverTheLimitHoldsFewRecordsAndStillDeliversAll() throws {
+        var queue = try TestQueue(quota: quota)
+        queue.readSize = 10
+        var held = queue.acquire("w")
+        quota.update(.init(bytes: 4_096))
+        queue.append(500)
+        for _ in 0..<50 { held += queue.acquire("w", upTo: 1_000) }
+        #expect((100..<500).contains(held.count))
+        var done: Set<Int64> = []
+        while !held.isEmpty {
+            for offset in held where try queue.say(.accept, of: offset, by: "w") {
+                done.insert(offset)
+            }
+            held = queue.acquire("w", upTo: 1_000)
+        }
+        #expect(done.count == 500)
+    }
+}
