@@ -127,6 +127,13 @@ groups:
           summary: "{{ $value }} share groups are blocked: {{ $labels.reason }}."
           description: >-
             `millrace cluster` names the groups, and `millrace group describe GROUP` says for each partition what to do.
+      - alert: MillraceLimitReached
+        expr: sum by (instance, setting) (increase(millrace_limit_refusals_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests because {{ $labels.setting }} is reached."
+          description: >-
+            `millrace cluster health` and the node's log name the principal. Delete what is unused, or raise the setting.
       - alert: MillraceSlowWrites
         expr: >-
           histogram_quantile(0.99, sum by (le) (rate(millrace_call_duration_seconds_bucket{method=~".*Produce"}[5m]))) > 1

@@ -86,11 +86,13 @@ extension ControllerState {
             }
             try check(
                 growth.assignments, firstPartition: topic.partitions.count, replicas: replicas)
+            try checkLimits(adding: growth.assignments, to: topic.name, of: topic.owner)
             return growth.assignments
         }
         guard new > 0 else { return [] }
         let brokers = try brokersForReplicas()
         try check(replicationFactor: replicas, brokers)
+        try checkLimits(adding: new * replicas, to: topic.name, of: topic.owner)
         var placement = ReplicaPlacement(brokers: brokers, continuing: topic.partitions)
         return (0..<new).map { _ in placement.next(replicas: replicas) }
     }

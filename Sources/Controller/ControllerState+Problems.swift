@@ -6,7 +6,7 @@ internal import Metadata
 extension ControllerState {
     /// Each finding is a sentence that names its subject and the next step.
     package func problems(now: MonotonicTime) -> [String] {
-        brokerProblems(now: now) + internalTopicProblems + reassignmentProblems
+        brokerProblems(now: now) + internalTopicProblems + reassignmentProblems + limitProblems
     }
 
     /// A broker with a stalled loop may be unable to respond to anything, so the controller reports it.

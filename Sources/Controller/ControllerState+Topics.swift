@@ -14,6 +14,8 @@ package struct NewTopic: Equatable, Sendable {
     package var configs: [String: String]
     /// Brokers of each partition, the preferred leader first; instead of the two numbers.
     package var assignments: [[NodeID]]
+    /// The principal that its partitions count against.
+    package var owner = Principal.anonymous
 
     package init(
         name: String, request: UniqueID? = nil, partitions: Int = 0, replicationFactor: Int = 0,
@@ -55,6 +57,8 @@ extension ControllerState {
                 "there is already a topic '\(topic.name)'; take another name, or delete it first")
         }
         try ConfigDefinition.validate(topicConfigs: topic.configs)
+        var topic = topic
+        if image.featureLevel < MetadataFeatures.owners { topic.owner = .anonymous }
         let assignments =
             topic.assignments.isEmpty ? try place(topic) : try checkAssignments(of: topic)
 
@@ -65,7 +69,9 @@ extension ControllerState {
         var draft = MetadataDraft(image: image, options: options)
         let isRequestKept = image.featureLevel >= MetadataFeatures.creationRequests
         draft.append(
-            .topic(id: id, name: topic.name, request: isRequestKept ? topic.request : nil))
+            .topic(
+                id: id, name: topic.name, request: isRequestKept ? topic.request : nil,
+                owner: topic.owner))
         var configs = topic.configs
         let minimum = Settings.all.minInSyncReplicas
         if configs[minimum.name] == nil {
@@ -198,6 +204,7 @@ extension ControllerState {
         if missing == 0 || missing > absent.count {
             try check(replicationFactor: replicas, brokers)
         }
+        try checkLimits(adding: partitions * replicas, to: topic.name, of: topic.owner)
         var placement = ReplicaPlacement(
             brokers: brokers, rotation: Int.random(in: 0..<brokers.count, using: &generator))
         return (0..<partitions).map { number in
@@ -259,6 +266,7 @@ extension ControllerState {
                     + "\(topic.replicationFactor)")
         }
         try check(topic.assignments, firstPartition: 0, replicas: size)
+        try checkLimits(adding: topic.assignments, to: topic.name, of: topic.owner)
         return topic.assignments
     }
 

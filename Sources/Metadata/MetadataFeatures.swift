@@ -16,8 +16,9 @@ package enum MetadataFeatures {
     /// - 5: partitions that are reassigned, why each leader was elected, several listeners of a broker, users,
     ///   access rules and quotas, transactions and share groups.
     /// - 6: eligible leader replicas whose brokers have started without proof of a clean stop.
-    /// - 7: partitions that are pinned to the replicas that an operator has chosen, and the state of share groups
-    ///   in pages; principals that differ only in Unicode normalization, and the salt key for unknown users.
+    /// - 7: partitions that are pinned to the replicas that an operator has chosen, the state of share groups
+    ///   in pages, the owners of topics, groups and transactional ids, principals that differ only in Unicode
+    ///   normalization, and the salt key for unknown users.
     package static let supported: ClosedRange<Int32> = 1...7
 
     /// From this level on registrations say which levels their broker supports.
@@ -56,6 +57,9 @@ package enum MetadataFeatures {
     package static let unprovenReplicas: Int32 = 6
     /// From this level on partitions say whether an operator has chosen their replicas.
     package static let pinnedPartitions: Int32 = 7
+
+    /// From this level on topics, groups and transactional ids are stored with the principal that they count against.
+    package static let owners: Int32 = 7
 
     /// Every feature there is.
     package static let names = [metadataVersion]

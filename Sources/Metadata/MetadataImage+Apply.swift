@@ -48,9 +48,10 @@ extension MetadataImage {
         case .brokerChange(let change):
             try apply(change)
             notes?.changedBrokers.insert(change.id)
-        case .topic(let id, let name, let request):
+        case .topic(let id, let name, let request, let owner):
             guard topicIDs[name] == nil, topics[id] == nil else { throw .topicExists(name) }
             topics[id] = TopicImage(id: id, name: name, request: request)
+            topics[id]?.owner = owner
             topicIDs[name] = id
             notes?.createdTopics.insert(id)
         case .removeTopic(let id):
@@ -99,6 +100,7 @@ extension MetadataImage {
         for (number, state) in topic.partitions.enumerated() {
             index(
                 TopicPartition(topic: id, partition: Int32(number)), from: state, to: nil)
+            countReplicas(-state.replicas.count, of: topic.owner)
         }
         return topic
     }
@@ -111,6 +113,7 @@ extension MetadataImage {
         if let rule = state.brokenRule { throw .invalidPartition(id, rule) }
         topics[id.topic]?.partitions.append(state.compacted)
         index(id, from: nil, to: state)
+        countReplicas(state.replicas.count, of: topics[id.topic]?.owner ?? .anonymous)
     }
 
     private mutating func apply(_ change: PartitionChange) throws(MetadataError) {
@@ -153,5 +156,8 @@ extension MetadataImage {
         if let rule = new.brokenRule { throw .invalidPartition(change.id, rule) }
         topics[change.id.topic]?.partitions[Int(change.id.partition)] = new.compacted
         index(change.id, from: old, to: new)
+        if new.replicas.count != old.replicas.count, let owner = topics[change.id.topic]?.owner {
+            countReplicas(new.replicas.count - old.replicas.count, of: owner)
+        }
     }
 }

@@ -78,6 +78,7 @@ extension TopicImage {
             hasher.combine(id)
             hasher.combine(request ?? .zero)
             hasher.combine(name)
+            if owner != .anonymous { hasher.combine(owner.name) }
             hasher.combine(UInt64(partitions.count))
             for state in partitions {
                 for brokers in [state.replicas, state.isr, state.eligibleLeaderReplicas] {

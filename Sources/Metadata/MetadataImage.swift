@@ -35,6 +35,9 @@ package struct MetadataImage: Equatable, Sendable {
     /// Partitions that are getting other replicas.
     package private(set) var reassigned: TreeSet<TopicPartition> = []
 
+    /// How many replicas the topics of each principal have.
+    package private(set) var ownedReplicas: TreeDictionary<Principal, Int> = [:]
+
     package init() {}
 
     /// Finalised level of the metadata records; 0 before one is set.
@@ -83,6 +86,11 @@ package struct MetadataImage: Equatable, Sendable {
     mutating func advance(past offset: Offset) throws(MetadataError) {
         guard offset >= nextOffset else { throw .outOfOrder(offset, expected: nextOffset) }
         nextOffset = offset + 1
+    }
+
+    mutating func countReplicas(_ change: Int, of owner: Principal) {
+        let count = (ownedReplicas[owner] ?? 0) + change
+        ownedReplicas[owner] = count == 0 ? nil : count
     }
 
     /// Keeps the derived collections in step with a partition that came, changed, or went.

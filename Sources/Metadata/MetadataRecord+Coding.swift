@@ -48,10 +48,11 @@ extension MetadataRecord {
             if let stopping = change.inControlledShutdown {
                 wire.brokerChange.inControlledShutdown = stopping
             }
-        case .topic(let id, let name, let request):
+        case .topic(let id, let name, let request, let owner):
             wire.topic.topicID = Data(id.bytes)
             wire.topic.name = name
             if let request { wire.topic.requestID = Data(request.bytes) }
+            if owner != .anonymous { wire.topic.owner = owner.name }
         case .removeTopic(let id):
             wire.removeTopic.topicID = Data(id.bytes)
         case .partition(let id, let state):
@@ -97,7 +98,8 @@ extension MetadataRecord {
             return .topic(
                 id: try id(wire.topicID, in: "Topic"), name: wire.name,
                 request: wire.requestID.isEmpty
-                    ? nil : try id(wire.requestID, in: "Topic", field: "request_id"))
+                    ? nil : try id(wire.requestID, in: "Topic", field: "request_id"),
+                owner: wire.owner.isEmpty ? .anonymous : Principal(name: wire.owner))
         case .removeTopic(let wire):
             return .removeTopic(try id(wire.topicID, in: "RemoveTopic"))
         case .partition(let wire):

@@ -41,10 +41,11 @@ extension MetadataRecord {
                     "fenced": change.fenced.map { JSONText($0) },
                     "inControlledShutdown": change.inControlledShutdown.map { JSONText($0) },
                 ])
-            case .topic(let id, let name, let request):
+            case .topic(let id, let name, let request, let owner):
                 JSONText([
                     "name": JSONText(name), "topicId": JSONText(id.description),
                     "requestId": request.map { JSONText($0.description) },
+                    "owner": owner == .anonymous ? nil : JSONText(owner.description),
                 ])
             case .removeTopic(let id):
                 JSONText(["topicId": JSONText(id.description)])

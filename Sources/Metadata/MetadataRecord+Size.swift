@@ -18,8 +18,9 @@ extension MetadataRecord {
                     + broker.lostDirectories.count)
         case .unregisterBroker, .brokerChange, .removeTopic, .noOp, .producerIDs:
             return frame + 40
-        case .topic(_, let name, _):
+        case .topic(_, let name, _, let owner):
             return frame + 42 + name.utf8.count
+                + (owner == .anonymous ? 0 : 4 + owner.name.utf8.count)
         case .partition(let id, let state):
             return frame + 18 + size(id.partition) + list(state.replicas) + list(state.isr)
                 + list(state.eligibleLeaderReplicas) + list(state.offlineReplicas) + 11 + 14

@@ -8,7 +8,8 @@ package enum MetadataRecord: Equatable, Sendable {
     case unregisterBroker(NodeID, epoch: BrokerEpoch)
     case brokerChange(BrokerChange)
     /// `request` is the id of the request that created it, if it had one and the level knows it.
-    case topic(id: TopicID, name: String, request: UniqueID? = nil)
+    /// `owner` is the principal that its partitions count against.
+    case topic(id: TopicID, name: String, request: UniqueID? = nil, owner: Principal = .anonymous)
     /// Takes the topic's partitions and configs with it.
     case removeTopic(TopicID)
     case partition(TopicPartition, PartitionState)

@@ -84,7 +84,8 @@ private enum SnapshotPart {
             guard let topic = image.topics[id] else { return [] }
             var records: [MetadataRecord] = []
             records.reserveCapacity(topic.partitions.count + 1)
-            records.append(.topic(id: id, name: topic.name, request: topic.request))
+            records.append(
+                .topic(id: id, name: topic.name, request: topic.request, owner: topic.owner))
             for (number, state) in topic.partitions.enumerated() {
                 records.append(
                     .partition(TopicPartition(topic: id, partition: Int32(number)), state))

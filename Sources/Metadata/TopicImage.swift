@@ -6,6 +6,8 @@ package struct TopicImage: Equatable, Sendable {
     package var name: String
     /// The request that created it, if it said which it was.
     package var request: UniqueID?
+    /// Who created it; `User:ANONYMOUS` below `MetadataFeatures.owners`.
+    package internal(set) var owner = Principal.anonymous
     /// Index is the partition's number.
     package var partitions: PartitionList
 

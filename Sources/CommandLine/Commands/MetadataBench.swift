@@ -29,7 +29,11 @@ struct MetadataBench {
     private static let clusterID = "bench"
     private static let replicas = 3
     private let shape: Shape
-    private let options = ControllerOptions(clusterID: Self.clusterID, controllers: [100_001])
+    private let options = {
+        var options = ControllerOptions(clusterID: MetadataBench.clusterID, controllers: [100_001])
+        options.node.maxBrokerPartitions = Int(Int32.max)
+        return options
+    }()
     private var now = MonotonicTime.zero
 
     init(shape: Shape) {

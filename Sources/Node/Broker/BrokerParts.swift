@@ -74,6 +74,7 @@ final class BrokerParts: @unchecked Sendable {
         var replicaOptions = ReplicaManager.Options(
             clusterID: properties.clusterID, node: configuration,
             logDirectories: directories.usable.map(\.path))
+        replicaOptions.onLimitRefusal = { measures.limitRefusals.add($0, setting: $1) }
         replicaOptions.unusableDirectories = directories.unusable
         replicaOptions.requiredDirectory = configuration.metadataLogDirectory
         replicaOptions.memory = measures.memory

@@ -125,9 +125,11 @@ extension Replica {
         let (batches, headers) = try meet(
             terms, checked.batches, checked.headers, in: target.log, of: target.leader)
         try checkOrder(of: headers, in: target.log)
+        try checkNewProducers(in: headers, of: terms.principal, in: target.log)
         let write = try append(
             batches, headers, to: target.log, of: target.leader, at: wallClock,
             timeout: timeout, terms: terms, completion: completion)
+        chargeProducers(in: headers, to: terms.principal)
         confirm(write, acks: acks, as: target.leader)
     }
 

@@ -4,6 +4,8 @@ import NIOCore
 import Records
 import Replication
 import Storage
+import Synchronization
+import Transactions
 
 /// When a replica forgets producers that have been idle for long.
 ///
@@ -67,9 +69,61 @@ extension Replica {
                 + " ago; retry that one first")
     }
 
+    /// Refuses producer ids that are new to the partition, if the principal has too many active ones (X5).
+    func checkNewProducers(
+        in headers: [RecordBatchHeader], of principal: Principal, in log: Log
+    ) throws(Failure) {
+        var new: Set<Int64> = []
+        for header in headers where header.producerID >= 0 {
+            let id = header.producerID
+            // A marker alone does not make an id known, or transactions could bring in any number.
+            if !activeProducers.contains(id),
+                log.producerStates.producers[id]?.batches.isEmpty != false
+            {
+                new.insert(id)
+            }
+        }
+        try activeProducers.check(new: new.count, of: principal)
+    }
+
+    func chargeProducers(in headers: [RecordBatchHeader], to principal: Principal) {
+        for header in headers where header.producerID >= 0 {
+            activeProducers.wrote(header.producerID, as: principal, now: shard.now)
+        }
+    }
+
+    /// Brings this replica's part of the broker's count of producers up to date.
+    func countProducers() {
+        let count = log?.producerStates.producers.count ?? 0
+        guard count != countedProducers else { return }
+        environment.limits.knownProducers.wrappingAdd(count - countedProducers, ordering: .relaxed)
+        countedProducers = count
+    }
+
+    /// Frees the quota of idle producers, and forgets them while the broker knows too many; also on followers.
+    private func evictProducers(now: MonotonicTime) {
+        countProducers()
+        guard countedProducers > 0 || !activeProducers.isEmpty else {
+            producerEviction = nil
+            return
+        }
+        // With offset 0 as the first mark, producers that were loaded count as active: one may be about to retry.
+        var eviction =
+            producerEviction
+            ?? ProducerExpiry(expiration: ActiveProducers.idleTime, end: 0, now: now)
+        defer { producerEviction = eviction }
+        guard now >= eviction.nextPass else { return }
+        let limit = eviction.pass(now: now, end: log?.logEndOffset ?? 0)
+        activeProducers.expire(now: now)
+        guard environment.limits.hasTooManyProducers else { return }
+        log?.expireProducers(before: .max, belowOffset: limit)
+        countProducers()
+    }
+
     /// From time to time, forgets what is known of producers that have been idle for long.
     func expireProducers(now: MonotonicTime) {
         refusedBatches.expire(now: now)
+        evictProducers(now: now)
         guard var expiry = producerExpiry, now >= expiry.nextPass, let log else { return }
         let limit = expiry.pass(now: now, end: log.logEndOffset)
         producerExpiry = expiry

@@ -17,6 +17,8 @@ struct WriteTerms: Sendable, Equatable {
     var expectedEnd: Offset?
     /// Nothing is appended unless this is the last sequence of `producer` in its epoch; -1 for none.
     var expectedLastSequence: Int32?
+    /// Who is charged for producer ids that are new to the partition.
+    var principal = Principal.anonymous
 }
 
 extension Replica {

@@ -6,6 +6,7 @@ import NIOCore
 import Quorum
 import Replication
 import Storage
+import Transactions
 
 /// One partition's replica on this broker: its log, and the core that leads or follows.
 ///
@@ -72,6 +73,11 @@ final class Replica: @unchecked Sendable {
     /// `nil` until the log has been opened.
     var producerExpiry: ProducerExpiry?
     var refusedBatches = RefusedBatches()
+    var activeProducers: ActiveProducers
+    /// When idle producers are next evicted; `nil` while there are no producers.
+    var producerEviction: ProducerExpiry?
+    /// What this replica has added to `StateLimits.knownProducers`.
+    var countedProducers = 0
 
     init(
         id: TopicPartition, topic: String, shard: ReplicaShard, environment: ReplicaEnvironment,
@@ -83,6 +89,7 @@ final class Replica: @unchecked Sendable {
         self.environment = environment
         self.settings = settings
         initialSettings = settings
+        activeProducers = ActiveProducers(environment.limits.activeProducers)
         eventLoop = shard.eventLoop
     }
 
@@ -235,6 +242,8 @@ final class Replica: @unchecked Sendable {
         }
         phase = .closed(isRemoved: isRemoved)
         end(role)
+        activeProducers.removeAll()
+        countProducers()
         shard.remove(self)
         if isRemoved {
             for listener in listeners { listener.removed() }

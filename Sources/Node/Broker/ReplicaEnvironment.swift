@@ -21,6 +21,7 @@ final class ReplicaEnvironment: Sendable {
     let wallClock: @Sendable () -> Int64
     /// How long partitions know a producer that sends nothing.
     let producerExpiration: Duration
+    let limits: StateLimits
     let logger: Logger
     private let pool: NIOThreadPool
 
@@ -28,13 +29,14 @@ final class ReplicaEnvironment: Sendable {
         nodeID: NodeID, copySpeed: CopySpeed, fetchers: ReplicaFetchers,
         proposals: ReplicaProposals,
         reports: ReplicaReports, memory: MemoryBudget, workers: RecordWorkers,
-        pool: NIOThreadPool, producerExpiration: Duration,
+        pool: NIOThreadPool, producerExpiration: Duration, limits: StateLimits,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
         self.memory = memory
         self.workers = workers
         self.pool = pool
         self.producerExpiration = producerExpiration
+        self.limits = limits
         self.wallClock = wallClock
         self.nodeID = nodeID
         self.copySpeed = copySpeed

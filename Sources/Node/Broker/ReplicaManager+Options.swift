@@ -22,6 +22,7 @@ extension ReplicaManager {
         var scrubber: LogScrubber.Options
         /// How often high watermarks are noted.
         var checkpointInterval = Duration.seconds(5)
+        var onLimitRefusal: StateLimits.RefusalHandler = { _, _ in }
         /// Milliseconds since 1970.
         var wallClock: @Sendable () -> Int64 = ReplicaEnvironment.systemWallClock
 

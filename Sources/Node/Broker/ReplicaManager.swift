@@ -147,6 +147,7 @@ final class ReplicaManager: @unchecked Sendable {
             memory: options.memory,
             workers: RecordWorkers(memory: options.memory), pool: pool,
             producerExpiration: options.node.producerIDExpiration,
+            limits: StateLimits(options.node, onRefusal: options.onLimitRefusal),
             wallClock: options.wallClock, logger: logger)
         pool.start()
         for shard in shards { shard.eventLoop.execute { shard.start() } }
@@ -244,6 +245,9 @@ final class ReplicaManager: @unchecked Sendable {
     func update(to image: MetadataImage, _ delta: MetadataDelta, isFirst: Bool) {
         var work = ShardWork()
         if isFirst || !delta.changedConfigs.isEmpty { settingsChanged(image, &work) }
+        if isFirst || !delta.changedConfigs.isEmpty || !delta.changedFeatures.isEmpty {
+            environment.limits.update(image)
+        }
         if isFirst || !delta.changedBrokers.isEmpty { brokersChanged(image, &work) }
         removeUnassigned(image, delta)
         let hasOfflineMarks = image.featureLevel >= MetadataFeatures.offlineReplicas

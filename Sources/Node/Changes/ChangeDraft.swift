@@ -114,7 +114,7 @@ struct ChangeDraft: Sendable {
         case .registerBroker(let broker): take(broker)
         case .unregisterBroker(let id, _): tell(.broker, "broker \(id) was unregistered", node: id)
         case .brokerChange(let change): take(change)
-        case .topic(let id, _, _): created.append(id)
+        case .topic(let id, _, _, _): created.append(id)
         case .removeTopic(let id): deleted.append(id)
         case .partition(let id, _):
             if created.last == id.topic { newPartitions += 1 } else { note(.added, id) }

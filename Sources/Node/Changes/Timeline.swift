@@ -54,7 +54,7 @@ struct Timeline: Sendable {
             case .record(let bytes):
                 // A committed record that can't be read stops the controller, which then answers nobody.
                 guard let record = try? MetadataRecord(decoding: bytes) else { continue }
-                if case .topic(let id, let name, _) = record { names[id] = name }
+                if case .topic(let id, let name, _, _) = record { names[id] = name }
                 batches[batches.count - 1].take(record, image: image)
             }
         }

@@ -1,4 +1,6 @@
+internal import Configuration
 internal import Controller
+internal import Coordination
 internal import Essentials
 internal import Metadata
 
@@ -17,6 +19,7 @@ final class AdminService: @unchecked Sendable {
     private let authorizer: Authorizer
     /// Findings about this process that are not about the quorum.
     var processProblems: () -> [String] = { [] }
+    var limitRefusals: LimitRefusals?
     /// The last answer of `describeChanges`, for which consoles ask again and again; committed records never change.
     var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
     /// The last work that `inTurn` was given.
@@ -100,10 +103,13 @@ final class AdminService: @unchecked Sendable {
     func createTopic(
         _ topic: NewTopic, validateOnly: Bool, _ call: ServiceCall<CreatedTopic>
     ) {
+        var topic = topic
+        topic.owner = call.caller.principal.asOwner
         controller.submit { state, _ throws(Failure) in
             let result = try state.createTopic(topic)
             return validateOnly ? state.checkOnly(result) : result
-        } completion: { result in
+        } completion: { [self] result in
+            if !validateOnly { reportLimit(result) }
             call.complete(
                 result.map { created in
                     var created = created
@@ -116,9 +122,18 @@ final class AdminService: @unchecked Sendable {
     func createPartitions(
         _ growth: TopicGrowth, validateOnly: Bool, _ call: ServiceCall<GrownTopic>
     ) {
-        decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
+        let part: ServiceCall<GrownTopic> = call.part { [self] result in
+            if !validateOnly { reportLimit(result) }
+            call.complete(result)
+        }
+        decide(part, validateOnly: validateOnly) { state, _ throws(Failure) in
             try state.createPartitions(growth)
         }
+    }
+
+    private func reportLimit(_ result: Result<some Any, Failure>) {
+        guard case .failure(let error) = result, error.code == .policyViolation else { return }
+        limitRefusals?.add(error, setting: Settings.all.maxBrokerPartitions.name)
     }
 
     func deleteTopic(named name: String, id: TopicID?, _ call: ServiceCall<TopicID>) {

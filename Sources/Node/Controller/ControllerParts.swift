@@ -88,7 +88,8 @@ final class ControllerParts: @unchecked Sendable {
         monitor = ControllerMonitor(
             configuration, node: measures, eventLoop: eventLoop, quorum: quorum,
             controller: controller, forwarder: forwarder)
-        admin.processProblems = { measures.problems }
+        admin.processProblems = { measures.problems + measures.limitRefusals.problems }
+        admin.limitRefusals = measures.limitRefusals
         measures.registry.beginCountingElections()
         controller.onElections = { measures.registry.count($0) }
         controller.onConfigs = { measures.follow($0) }

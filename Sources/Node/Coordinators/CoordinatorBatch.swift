@@ -7,6 +7,8 @@ import Records
 enum CoordinatorBatch {
     /// The header with a topic's id, which Kafka's form of a committed offset has no place for.
     fileprivate static let topicIDHeader = "topic-id"
+    /// The header with the principal that is charged for a record; absent for the anonymous one.
+    fileprivate static let ownerHeader = "owner"
 
     /// The key of a record that says nothing, and is of a kind that coordinators pass over.
     private static let barrierKey: [UInt8] = [0, 102]
@@ -45,11 +47,16 @@ enum CoordinatorBatch {
     private static func append(
         _ encoded: StoredRecord, to builder: inout RecordBatchBuilder, _ timestamp: Int64
     ) {
-        let headers = encoded.topicID.map {
-            [RecordHeader(name: topicIDHeader, value: ByteBuffer(bytes: $0.bytes))]
+        var headers: [RecordHeader] = []
+        if let id = encoded.topicID {
+            headers.append(RecordHeader(name: topicIDHeader, value: ByteBuffer(bytes: id.bytes)))
+        }
+        if encoded.owner != .anonymous {
+            headers.append(
+                RecordHeader(name: ownerHeader, value: ByteBuffer(string: encoded.owner.name)))
         }
         builder.append(
-            key: encoded.key, value: encoded.value, headers: headers ?? [], timestamp: timestamp)
+            key: encoded.key, value: encoded.value, headers: headers, timestamp: timestamp)
     }
 
     /// Hands every record to `take`, in order, which throws if it can't read one.
@@ -92,5 +99,10 @@ extension StoredRecord {
             key: record.key.map { Array($0.readableBytesView) } ?? [],
             value: record.value.map { Array($0.readableBytesView) },
             topicID: topicID.flatMap { TopicID(bytes: $0.readableBytesView) })
+        if let name = record.headers.first(where: { $0.name == CoordinatorBatch.ownerHeader })?
+            .value
+        {
+            owner = Principal(name: String(buffer: name))
+        }
     }
 }

@@ -2,6 +2,7 @@ import Coordination
 import DequeModule
 import Essentials
 import NIOCore
+import Synchronization
 
 /// Writes down what a coordinator decides during one leader epoch, and tells that to those concerned once it is committed.
 ///
@@ -51,6 +52,7 @@ final class CoordinatorLog: @unchecked Sendable {
         self.epoch = epoch
     }
 
+    var limits: StateLimits { replica.environment.limits }
     var time: Moment { Moment(now: now, wallClock: wallClock) }
 
     // MARK: What the coordinator decides
@@ -126,6 +128,9 @@ final class CoordinatorLog: @unchecked Sendable {
     private func write() {
         guard needsWrite, !hasEnded else { return }
         unwritten += collect?() ?? []
+        if !limits.storesOwners.load(ordering: .relaxed) {
+            unwritten = unwritten.map { $0.map { $0.owned(by: .anonymous) } }
+        }
         repeat {
             var rest = unwritten
             do throws(Failure) {

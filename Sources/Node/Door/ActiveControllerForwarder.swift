@@ -43,7 +43,9 @@ final class ActiveControllerForwarder: @unchecked Sendable {
         let loop = call.eventLoop
         loop.preconditionInEventLoop()
         // Read here, since the call belongs to this loop.
-        let send = send(call.path, call.request, encoding: call.encoding, trace: call.trace)
+        let send = send(
+            call.path, call.request, encoding: call.encoding, trace: call.trace,
+            principal: call.origin.principal)
         let deadline = min(
             calls.deadline(ofCaller: call.deadline), loop.now + TimeAmount(Duration.maxRequestWait))
         // A call that was cancelled or revoked must not take effect when a controller becomes active later.
@@ -75,25 +77,29 @@ final class ActiveControllerForwarder: @unchecked Sendable {
     /// For whoever lives on the control loop already: no task and no other thread is needed. Unless
     /// the failure is `isUnprocessed`, the call may have had its effect.
     func call(
-        _ path: String, _ request: ByteBuffer, timeout: Duration,
+        _ path: String, _ request: ByteBuffer, for principal: Principal? = nil, timeout: Duration,
         completion: @escaping @Sendable (Result<ByteBuffer, Failure>) -> Void
     ) {
         calls.make(
             by: eventLoop.now + .nanoseconds(timeout.nanoseconds),
-            send: send(path, request, encoding: .protobuf), completion: completion)
+            send: send(path, request, encoding: .protobuf, principal: principal),
+            completion: completion)
     }
 
     /// Calls the active controller, whichever that is by then, over the same connection.
     ///
+    /// - Parameter principal: the client that is charged for what the call creates.
     /// - Throws: `Failure`. Unless it is `isUnprocessed`, the call may have had its effect.
     func call<Request: Message & Sendable, Answer: Message & Sendable>(
         _ path: String, _ request: Request, returning: Answer.Type = Answer.self,
-        timeout: Duration
+        for principal: Principal? = nil, timeout: Duration
     ) async throws -> Answer {
         let body = try PayloadEncoding.protobuf.encode(request)
         let answer = await withCheckedContinuation { continuation in
             eventLoop.execute {
-                self.call(path, body, timeout: timeout) { continuation.resume(returning: $0) }
+                self.call(path, body, for: principal, timeout: timeout) {
+                    continuation.resume(returning: $0)
+                }
             }
         }
         return try PayloadEncoding.protobuf.decode(Answer.self, from: try answer.get())
@@ -103,11 +109,12 @@ final class ActiveControllerForwarder: @unchecked Sendable {
 
     private func send(
         _ path: String, _ request: ByteBuffer, encoding: PayloadEncoding,
-        trace: TraceContext? = nil
+        trace: TraceContext? = nil, principal: Principal?
     ) -> ActiveControllerCalls.Send<ByteBuffer> {
-        let headers =
-            [(Self.header, "1")] + (trace.map { [(TraceContext.header, $0.text)] } ?? [])
-        return { controller, timeout, answered in
+        var headers = [(Self.header, "1")]
+        if let trace { headers.append((TraceContext.header, trace.text)) }
+        if let principal { headers.append(principal.forwardingHeader) }
+        return { [headers] controller, timeout, answered in
             self.client(at: controller).unary(
                 path, [request], encoding: encoding, headers: headers, timeout: timeout,
                 completion: answered)

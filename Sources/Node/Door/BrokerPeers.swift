@@ -87,7 +87,9 @@ final class BrokerPeers: Sendable {
         }
         let trace = call.trace.map { [(TraceContext.header, $0)] } ?? []
         let token = client(for: broker, use).unary(
-            path, request, headers: [(Self.passedOnHeader, "1")] + trace, timeout: timeout
+            path, request,
+            headers: [(Self.passedOnHeader, "1"), call.caller.principal.forwardingHeader] + trace,
+            timeout: timeout
         ) { answer in
             call.complete(
                 Result { () throws(Failure) in

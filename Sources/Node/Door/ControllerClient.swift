@@ -99,7 +99,8 @@ struct ControllerClient: ControllerPeer {
         request.partitions = Int32(clamping: topic.partitions)
         request.replicationFactor = Int32(clamping: topic.replicationFactor)
         request.configs = topic.configs
-        return try await forwarder.call(AdminDoor.createTopic, request, timeout: Self.patience)
+        return try await forwarder.call(
+            AdminDoor.createTopic, request, for: topic.owner, timeout: Self.patience)
     }
 
     func allocateProducerIDs(

@@ -191,7 +191,9 @@ struct QueuesDoor: Sendable {
         ) { request, queues, call throws(Failure) in
             try queues.change(call) { coordinator, _ throws(Failure) in
                 WireQueueSettings(
-                    try coordinator.configure(request.group) { $0.take(request.settings) }
+                    try coordinator.configure(request.group, by: call.caller.principal) {
+                        $0.take(request.settings)
+                    }
                 )
             }
         }.filtered { settings, caller in settings.filter(by: service.visibility(for: caller)) }

@@ -14,7 +14,7 @@ extension ServerCall {
         mayBePassedOn: Bool = false, completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {
         let call = ServiceCall(
-            from: caller, on: eventLoop, deadline: deadline,
+            from: origin, on: eventLoop, deadline: deadline,
             mayBePassedOn: mayBePassedOn && header(BrokerPeers.passedOnHeader) == nil,
             trace: trace?.text,
             completion: completion)

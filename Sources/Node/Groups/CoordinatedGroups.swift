@@ -26,11 +26,13 @@ final class CoordinatedGroups: CoordinatedState {
     init(_ log: CoordinatorLog, in environment: CoordinatorEnvironment) {
         self.log = log
         self.environment = environment
-        coordinator = GroupCoordinator(settings: environment.settings, topics: environment.topics)
+        coordinator = GroupCoordinator(
+            settings: environment.settings, topics: environment.topics, quota: log.limits.groups,
+            transactionQuota: log.limits.openTransactions)
     }
 
     func replay(_ record: StoredRecord) throws(Failure) {
-        if let known = try GroupRecord(record) { coordinator.replay(known) }
+        if let known = try GroupRecord(record) { coordinator.replay(known, owner: record.owner) }
     }
 
     func loaded() { take(coordinator.loaded(now: log.time.now, wallClock: log.time.wallClock)) }
@@ -47,9 +49,9 @@ final class CoordinatedGroups: CoordinatedState {
     func settingsChanged() { step(.settingsChanged(environment.settings)) }
 
     /// Takes what has happened, whether it can be written down at once or not.
-    private func step(_ input: GroupInput) {
+    private func step(_ input: GroupInput, by caller: Principal? = nil) {
         let time = log.time
-        take(coordinator.step(input, now: time.now, wallClock: time.wallClock))
+        take(coordinator.step(input, by: caller, now: time.now, wallClock: time.wallClock))
     }
 
     /// - Throws: why nothing new is begun at the moment.
@@ -59,17 +61,18 @@ final class CoordinatedGroups: CoordinatedState {
         let input = input(calls.next)
         if !input.isOnlySignOfLife { try log.checkWritable() }
         _ = try calls.add(call)
-        step(input)
+        step(input, by: call.caller.principal)
     }
 
     /// - Throws: why nothing new is begun at the moment.
     func join(
-        _ request: MemberHeartbeat, by stream: MemberStream, releasesAtOnce: Bool,
+        _ request: MemberHeartbeat, of caller: Principal, by stream: MemberStream,
+        releasesAtOnce: Bool,
         _ listener: @escaping MemberListener
     ) throws(Failure) {
         try log.checkWritable()
         streams[stream] = listener
-        step(.join(request, stream, releasesAtOnce: releasesAtOnce))
+        step(.join(request, stream, releasesAtOnce: releasesAtOnce), by: caller)
     }
 
     func streamEnded(_ stream: MemberStream, isGone: Bool) {
@@ -79,7 +82,7 @@ final class CoordinatedGroups: CoordinatedState {
     }
 
     private func take(_ output: GroupOutput) {
-        log.add(output.records.map { $0.encoded() })
+        log.add(output.records.map { coordinator.encoded($0) })
         calls.tell(output.answers, after: log)
         guard !output.events.isEmpty else { return }
         log.hold { [self, events = output.events] in
@@ -92,6 +95,7 @@ final class CoordinatedGroups: CoordinatedState {
     }
 
     func end(_ error: Failure) {
+        coordinator.close()
         let streams = streams
         self.streams = [:]
         calls.end(error)
@@ -136,11 +140,13 @@ extension CoordinatorPartition where State == CoordinatedGroups {
 
     /// Lets a member join, or come back, that is alive until `streamEnded` is called.
     func join(
-        _ request: MemberHeartbeat, releasesAtOnce: Bool, _ listener: @escaping MemberListener
+        _ request: MemberHeartbeat, of caller: Principal, releasesAtOnce: Bool,
+        _ listener: @escaping MemberListener
     ) -> MemberStream {
         let stream = MemberStream(streamCount.wrappingAdd(1, ordering: .relaxed).newValue)
         serve(ticket: stream.number) { groups throws(Failure) in
-            try groups.join(request, by: stream, releasesAtOnce: releasesAtOnce, listener)
+            try groups.join(
+                request, of: caller, by: stream, releasesAtOnce: releasesAtOnce, listener)
         } fail: {
             listener(.ended($0))
         }

@@ -82,6 +82,7 @@ final class BrokerMonitor: Monitor {
         add(await measureReplicas(), to: &samples)
         addTraffic(to: &samples)
         queues.measure(into: &samples)
+        replicas.environment.limits.measure(into: &samples)
         await addDirectories(to: &samples)
         let lags = await groups.current()
             .sorted { ($0.key.group, $0.key.topic) < ($1.key.group, $1.key.topic) }

@@ -22,6 +22,7 @@ final class NodeMeasures: Sendable {
     let registry: MetricsRegistry
     /// The node's one memory budget.
     let memory: MemoryBudget
+    let limitRefusals: LimitRefusals
     private let configuration: NodeConfiguration
     private let thresholds: LogThresholds?
     private let start = SystemClock.unixMilliseconds
@@ -37,6 +38,7 @@ final class NodeMeasures: Sendable {
         self.registry = registry
         self.thresholds = thresholds
         memory = MemoryBudget(MemoryLimits(configuration), logger: logger.of(.connections))
+        limitRefusals = LimitRefusals(registry: registry, logger: logger)
         callLog = CallLog(slowTime: configuration.slowCallTime, logger: logger.of(.calls))
     }
 

@@ -144,6 +144,14 @@ enum NodeMetrics {
 
     // MARK: What a broker has little of
 
+    static let clientState = Metric.gauge(
+        "millrace_client_state_bytes",
+        "Estimated memory for groups, transactions and producer ids, by kind.")
+    static let clientStateLimit = Metric.gauge(
+        "millrace_client_state_limit_bytes", "The limit on that memory, by kind.")
+    static let limitRefusals = Metric.counter(
+        "millrace_limit_refusals_total",
+        "Requests that were refused because they would exceed a limit on state, by its setting.")
     static let loopDelay = Metric.gauge(
         "millrace_event_loop_delay_seconds",
         "How long an event loop let new work wait when this was measured.")

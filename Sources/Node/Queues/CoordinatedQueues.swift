@@ -14,7 +14,7 @@ final class CoordinatedQueues: CoordinatedState {
     static let subject = "the share group"
 
     let log: CoordinatorLog
-    private(set) var coordinator = QueueCoordinator()
+    private(set) var coordinator: QueueCoordinator
     private let partitions: PartitionService
     private let registry: QueueRegistry
     private let calls = CoordinatorCalls<Acquired>()
@@ -31,6 +31,7 @@ final class CoordinatedQueues: CoordinatedState {
         self.registry = registry
         self.log = log
         self.partitions = partitions
+        coordinator = QueueCoordinator(quota: log.limits.shareGroups)
         known = partitions.metadata.current
         log.collect = { [self] in coordinator.takeRecords() }
     }
@@ -49,6 +50,7 @@ final class CoordinatedQueues: CoordinatedState {
     func tick() { step { $0.tick(at: log.time) } }
 
     func end(_ error: Failure) {
+        coordinator.close()
         registry.remove(ObjectIdentifier(self))
         calls.end(error)
     }
@@ -78,7 +80,7 @@ final class CoordinatedQueues: CoordinatedState {
     {
         try log.checkWritable()
         let number = try calls.add(call)
-        step { $0.acquire(request, in: group, number, at: log.time) }
+        step { $0.acquire(request, in: group, by: call.caller.principal, number, at: log.time) }
         let (loop, queues) = (
             log.replica.eventLoop, NIOLoopBound(self, eventLoop: log.replica.eventLoop)
         )

@@ -49,6 +49,8 @@ struct ClusterService: Sendable {
         _ topic: NewTopic, validateOnly: Bool = false, for caller: Caller
     ) async throws -> WireCreateTopicResponse {
         try authorize(.createTopic(topic.name), of: caller)
+        var topic = topic
+        topic.owner = caller.principal
         return try await ControllerClient(forwarder: forwarder)
             .createTopic(topic, validateOnly: validateOnly)
     }

@@ -63,7 +63,9 @@ struct NodeService: Sendable {
             : [
                 "\(strays) logs are set aside; `millrace topic restore` shows them and brings them back"
             ]
-        return bad + replicas.environment.unreadableLogs.findings + queues.problems
+        let limits = replicas.environment.limits.problems + measures.limitRefusals.problems
+        let findings = bad + limits
+        return findings + replicas.environment.unreadableLogs.findings + queues.problems
             + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }
             + setAside + replicas.stalls + measures.problems
             + replicas.environment.lostRecords.notes

@@ -64,6 +64,8 @@ struct ProduceRequest: PartitionRequest {
     }
 
     private func append(to replica: Replica, _ call: ServiceCall<ProduceOutcome>) {
+        var terms = terms
+        terms.principal = call.caller.principal
         replica.produce(
             batches, from: call.caller.connection, acks: acks,
             timeout: min(timeout, .maxRequestWait), terms: terms,

@@ -22,14 +22,20 @@ final class CoordinatedTransactions: CoordinatedState {
         var settings = TransactionSettings()
         settings.maxTimeout = node.transactionMaxTimeout
         settings.expiration = node.transactionalIDExpiration
-        coordinator = TransactionCoordinator(settings: settings)
+        coordinator = TransactionCoordinator(
+            settings: settings, quota: log.limits.transactionalIDs,
+            transactionQuota: log.limits.openTransactions)
     }
 
     func replay(_ record: StoredRecord) throws(Failure) { try coordinator.replay(record) }
     func loaded() { take(coordinator.loaded(at: log.time)) }
     var nextDeadline: MonotonicTime? { coordinator.nextDeadline }
     func tick() { take(coordinator.tick(at: log.time)) }
-    func end(_ error: Failure) { calls.end(error) }
+
+    func end(_ error: Failure) {
+        coordinator.close()
+        calls.end(error)
+    }
 
     /// - Throws: why nothing new is begun at the moment.
     func perform(
@@ -39,7 +45,7 @@ final class CoordinatedTransactions: CoordinatedState {
         let number = try calls.add(call)
         // T9: in the same epoch nothing else keeps out what a coordinator confirms that has just been replaced.
         if case .verify = request { log.prove() }
-        take(coordinator.perform(request, for: id, number, at: log.time))
+        take(coordinator.perform(request, for: id, by: call.caller.principal, number, at: log.time))
     }
 
     private func take(_ output: TransactionOutput) {

@@ -287,6 +287,43 @@ def quotas_slow_and_say_whose_they_are(binary):
         assert cluster.call("Broker/Produce", large, basic("alice"), headers={"client-id": "small"})[0] == 200
 
 
+def limits_count_against_the_client_of_a_forwarded_request(binary):
+    with SecuredCluster(binary, **{"max.broker.partitions": 20, "group.state.max.bytes": 30_000}) as cluster:
+        cluster.run("topic create t --partitions 1")
+        for user in ("alice", "mallory"):
+            cluster.add_user(user, "--allow read,create,alter --topic * --group *")
+
+        def refusal(futures):
+            errors = {future.exception() and future.exception().args[0].name() for future in futures.values()}
+            assert len(errors) == 1, errors
+            return errors.pop()
+
+        client = admin.AdminClient(cluster.kafka("mallory"))
+        huge = [admin.NewTopic(f"huge-{number}", 10_000, 1) for number in range(150)]
+        assert refusal(client.create_topics(huge, validate_only=True)) == "POLICY_VIOLATION"
+        assert refusal(client.create_topics([admin.NewTopic("m", 10, 3)])) is None
+        assert refusal(client.create_partitions([admin.NewPartitions("m", 11)])) == "POLICY_VIOLATION"
+        assert "User:mallory" in cluster.run("topic create more --partitions 1", "mallory", code=1)
+        cluster.run("topic create a --partitions 1", "alice")
+
+        def commit(user, group):
+            """Through broker 1, which forwards most commits; returns the error's message."""
+            status, text = cluster.call(
+                "Groups/CommitOffsets", {"group": group, "offsets": [{"topic": "t", "offset": 0}]}, basic(user))
+            assert status == 200, text
+            return json.loads(text)["results"][0].get("message", "")
+
+        messages = [commit("mallory", f"m{number}") for number in range(40)]
+        assert messages[0] == "" and all("User:mallory" in message for message in messages[-3:]), messages
+        assert [commit("alice", f"a{number}") for number in range(3)] == [""] * 3
+        assert commit("mallory", "m0") == ""
+        health = cluster.begin("cluster health").communicate()[0]
+        assert "group.state.max.bytes" in health and "max.broker.partitions" in health, health
+        assert "a limit is reached" in cluster.log()
+        cluster.run("config alter --cluster --set group.state.max.bytes=1000000")
+        eventually("the new limit holds", lambda: commit("mallory", "m39") == "")
+
+
 def new_certificates_and_restarts_cost_no_record(binary):
     # Here nodes know each other by their certificates.
     with SecuredCluster(binary, **{"cluster.secret.file": "", "cluster.node.principals": "User:node"}) as cluster:

@@ -74,6 +74,7 @@ extension BrokerPeers {
 
     private static func headers(of call: ServerCall) -> [(String, String)] {
         var headers = [(passedOnHeader, "1"), (callerHeader, call.caller.address)]
+        headers.append(call.origin.principal.forwardingHeader)
         if let name = call.caller.clientID {
             headers.append((CallCredentials.clientIDHeader, name))
         }

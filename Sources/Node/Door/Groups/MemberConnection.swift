@@ -52,7 +52,9 @@ final class MemberConnection: @unchecked Sendable {
 
     func join(_ request: MemberHeartbeat, releasesAtOnce: Bool, at partition: GroupPartition) {
         begin()
-        let stream = partition.join(request, releasesAtOnce: releasesAtOnce) { event in
+        let stream = partition.join(
+            request, of: call.origin.principal, releasesAtOnce: releasesAtOnce
+        ) { event in
             self.eventLoop.runNow {
                 if case .ended(let reason) = event { return self.fail(reason) }
                 guard let event = WireGroupEvent(event, TopicNames(self.groups.metadata.current))

@@ -1,3 +1,4 @@
+internal import Configuration
 internal import Controller
 internal import Essentials
 internal import HashTreeCollections
@@ -16,6 +17,14 @@ struct KafkaTopics: Sendable {
     func register(in routes: inout KafkaRoutes) {
         routes.answer(Kafka.CreateTopics.self, 2...7) { request, context in
             var response = Kafka.CreateTopics.Response()
+            if let refusal = Failure(partitionsInRequest: partitionCount(of: request)) {
+                response.topics = request.topics.map { topic in
+                    var answer = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
+                    (answer.error, answer.errorMessage) = refusal.kafkaAnswer
+                    return answer
+                }
+                return response
+            }
             // A client that is gone has given up, and asks again.
             for topic in request.topics where !Task.isCancelled {
                 response.topics.append(
@@ -28,6 +37,16 @@ struct KafkaTopics: Sendable {
                 await addConfigs(to: &response.topics[index], for: context.caller)
             }
             return response
+        }
+    }
+
+    private func partitionCount(of request: Kafka.CreateTopics.Request) -> Int {
+        let defaultCount = metadata.current.settings(of: .clusterDefault, node: admin.configuration)
+            .defaultPartitions
+        return request.topics.reduce(0) { sum, topic in
+            guard topic.assignments.isEmpty else { return sum + topic.assignments.count }
+            return sum
+                + (topic.partitionCount == -1 ? defaultCount : max(0, Int(topic.partitionCount)))
         }
     }
 
@@ -86,6 +105,17 @@ struct KafkaTopics: Sendable {
         }
         if refusals.count < missing.count { await admin.spread.untilAllKnow() }
         return refusals
+    }
+}
+
+extension Failure {
+    /// The refusal of a whole request that would create too many partitions, as in Kafka; `nil` if it would not.
+    init?(partitionsInRequest count: Int) {
+        guard count > Settings.maxPartitions else { return nil }
+        self.init(
+            .policyViolation,
+            "one request creates at most \(Settings.maxPartitions) partitions, not \(count); send several"
+        )
     }
 }
 

@@ -30,7 +30,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let (rules, now) = (TokenRules(issuer: "i", audiences: ["a", "K"]), 1_500_000 as Int64)
     if let issuerKeys, let (user, end) = try? rules.check(token, keys: issuerKeys, now: now) {
         invariant(
-            user == Principal(name: "alice") && end == 2_030_000, "a forged token is accepted")
+            user == Principal(name: "alice") && end == 2_000_000, "a forged token is accepted")
     }
     if let keys = try? SigningKeys(json: json) { _ = try? rules.check(token, keys: keys, now: now) }
     if let claims = JSONObject(json), let (user, end) = try? rules.check(claims, now: now) {

@@ -80,9 +80,19 @@ extension KafkaAdmin {
         _ request: Kafka.CreatePartitions.Request, for caller: Caller
     ) async -> Kafka.CreatePartitions.Response {
         var response = Kafka.CreatePartitions.Response()
+        let image = metadata
+        // Topics that the caller may not alter are left out, so that the sum reveals nothing about them.
+        let added = request.topics.reduce(0) { sum, topic in
+            guard let known = image.topic(named: topic.name),
+                authorizer.allows(.alter, .topic(topic.name), to: caller)
+            else { return sum }
+            return sum + max(0, Int(topic.partitionCount) - known.partitions.count)
+        }
+        let refusal = Failure(partitionsInRequest: added)
         for topic in request.topics where !Task.isCancelled {
             var answer = Kafka.CreatePartitions.Response.Result(name: topic.name)
             do throws(Failure) {
+                if let refusal { throw refusal }
                 var growth = WireCreatePartitionsRequest()
                 growth.name = topic.name
                 growth.partitions = topic.partitionCount

@@ -36,8 +36,10 @@ struct KafkaShareGroups: Sendable {
     }
 
     let queues: QueuesDoor
-    private let members = KafkaShareMembers<Member>()
-    private let sessions = KafkaShareMembers<Session>()
+    private let members = KafkaShareMembers<Member> { member in
+        member.topics.reduce(48 * (member.told?.count ?? 0)) { $0 + $1.footprint }
+    }
+    private let sessions = KafkaShareMembers<Session> { 32 * $0.partitions.capacity }
 
     /// The most topics of a member, and partitions of a session.
     private static let maxCount = 1_000

@@ -15,25 +15,42 @@ final class KafkaShareMembers<Value: Sendable>: Sendable {
     private struct Entry {
         var value: Value
         var usedAt: NIODeadline
+        var bytes: Int
+    }
+
+    private struct State {
+        var entries: [Key: Entry] = [:]
+        var bytes = 0
     }
 
     // A lock, because a worker may come again by a connection on another loop.
-    private let entries = Mutex<[Key: Entry]>([:])
+    private let state = Mutex(State())
+    private let footprint: @Sendable (Value) -> Int
 
-    private static var limit: Int { 10_000 }
+    /// Beyond this, the workers that were used least recently are forgotten (X5).
+    private static var maxBytes: Int { 16 << 20 }
+
+    /// - Parameter footprint: about the memory for a value.
+    init(footprint: @escaping @Sendable (Value) -> Int) {
+        self.footprint = footprint
+    }
 
     /// Calls `body` with what is remembered of the worker; `nil` forgets it.
     func update<Result: Sendable>(
         _ key: Key, now: NIODeadline, _ body: (inout Value?) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        try entries.withLock { entries throws(Failure) in
-            var value = entries[key]?.value
+        try state.withLock { state throws(Failure) in
+            let old = state.entries[key]
+            var value = old?.value
             let result = try body(&value)
-            entries[key] = value.map { Entry(value: $0, usedAt: now) }
-            if entries.count > Self.limit {
-                let oldest = entries.sorted { $0.value.usedAt < $1.value.usedAt }.prefix(
-                    Self.limit / 10)
-                for (key, _) in oldest { entries[key] = nil }
+            let new = value.map { Entry(value: $0, usedAt: now, bytes: 1_024 + footprint($0)) }
+            state.entries[key] = new
+            state.bytes += (new?.bytes ?? 0) - (old?.bytes ?? 0)
+            guard state.bytes > Self.maxBytes else { return result }
+            for (key, entry) in state.entries.sorted(by: { $0.value.usedAt < $1.value.usedAt }) {
+                guard state.bytes > Self.maxBytes / 10 * 9 else { break }
+                state.entries[key] = nil
+                state.bytes -= entry.bytes
             }
             return result
         }

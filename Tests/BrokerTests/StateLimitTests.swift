@@ -1,0 +1,91 @@
+import Configuration
+import Coordination
+import Essentials
+import Groups
+import Logging
+import NIOCore
+import Protocol
+import Records
+import Telemetry
+import Testing
+import Transactions
+
+@testable import Node
+
+/// X5.
+@Suite("Brokers limit the state that clients create", .timeLimit(.minutes(10)))
+struct StateLimitTests {
+    private func batch(of producer: Int64, sequence: Int32 = 0) -> ByteBuffer {
+        var builder = RecordBatchBuilder()
+        (builder.producerID, builder.producerEpoch, builder.baseSequence) = (producer, 0, sequence)
+        builder.append(key: nil, value: ByteBuffer(string: "v"), timestamp: 1_700_000_000_000)
+        return builder.finish()
+    }
+
+    @Test func inventedProducerIDsAreRefusedWhileKnownOnesGoOn() async throws {
+        try await ReplicaCluster.run(
+            brokers: [1],
+            configure: { $0.node.producerStateMaxBytes = 12 * ActiveProducers.footprint }
+        ) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            for id in 0..<Int64(12) { _ = try await cluster.produce(batch(of: id), to: "t", at: 1) }
+            let refusal = await #expect(throws: Failure.self) {
+                _ = try await cluster.produce(batch(of: 12), to: "t", at: 1)
+            }
+            #expect(refusal?.isRetriable == true)
+            #expect(refusal?.message.contains("producer.state.max.bytes") == true)
+            _ = try await cluster.produce(batch(of: 0, sequence: 1), to: "t", at: 1)
+            _ = try await cluster.produce(["without a producer id"], to: "t", at: 1)
+            #expect(try cluster.manager(1).environment.limits.problems.count == 1)
+        }
+    }
+
+    @Test func newGroupsAreRefusedAlsoAfterARestart() async throws {
+        try await ReplicaCluster.run(
+            brokers: [1], configure: { $0.node.groupStateMaxBytes = 12_000 }
+        ) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            try await cluster.startCoordinators()
+            let client = try GroupClient(of: cluster, at: 1)
+            defer { client.close() }
+            var errors: [String] = []
+            for number in 0..<10 {
+                errors.append(try await client.commit(0, of: "t", for: "g\(number)").error)
+            }
+            #expect(errors.first == "" && errors.last == "INVALID_COMMIT_OFFSET_SIZE")
+            let used = try cluster.manager(1).environment.limits.groups.usedBytes
+
+            await cluster.stop(1)
+            try await cluster.start(1)
+            for group in ["g", "h"] { cluster.elect(1, isr: [1], of: try cluster.place(of: group)) }
+            try await cluster.eventually("the groups are charged again") {
+                try cluster.manager(1).environment.limits.groups.usedBytes == used
+            }
+        }
+    }
+
+    @Test func aRecordKeepsItsOwner() {
+        let plain = StoredRecord(key: [0, 1], value: [2], topicID: TopicID(high: 1, low: 2))
+        let records = [plain, plain.owned(by: Principal(name: "CN=Jörg"))]
+        var decisions = [records]
+        var read: [StoredRecord] = []
+        _ = CoordinatorBatch.decode(CoordinatorBatch.encode(first: &decisions, timestamp: 1)) {
+            read.append($0)
+        }
+        #expect(read == records)
+    }
+
+    @Test func aRefusalIsAFinding() {
+        let refusals = LimitRefusals(
+            registry: MetricsRegistry(),
+            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+        #expect(refusals.problems.isEmpty)
+        refusals.add(Failure(.policyViolation, "too many"), setting: "max.broker.partitions")
+        #expect(refusals.problems == ["a request was just refused: too many"])
+    }
+
+    @Test func oneRequestCreatesAtMostTenThousandPartitions() {
+        #expect(Failure(partitionsInRequest: 10_000) == nil)
+        #expect(Failure(partitionsInRequest: 1_500_000)?.code == .policyViolation)
+    }
+}
