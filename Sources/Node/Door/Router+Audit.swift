@@ -150,7 +150,7 @@ struct AuditedMethod: Sendable {
     /// A request that can't be decoded has changed nothing, and gets no line.
     private init<Request: Message>(_ body: @escaping @Sendable (Request, ChangeAudit) -> Void) {
         record = { request, _, encoding, audit in
-            if let request = try? encoding.decode(Request.self, from: request) {
+            if let request = try? encoding.decodeRequest(Request.self, from: request) {
                 body(request, audit)
             }
         }
@@ -161,7 +161,9 @@ struct AuditedMethod: Sendable {
         results body: @escaping @Sendable (Request, Response, ChangeAudit) -> Void
     ) {
         record = { request, response, encoding, audit in
-            guard let request = try? encoding.decode(Request.self, from: request) else { return }
+            guard let request = try? encoding.decodeRequest(Request.self, from: request) else {
+                return
+            }
             body(
                 request, (try? encoding.decode(Response.self, from: response)) ?? Response(), audit)
         }

@@ -38,7 +38,7 @@ struct ClusterService: Sendable {
     ) async throws(Failure) -> Response {
         try authorize(request: request, of: caller)
         do {
-            return try await forwarder.call(path, request, timeout: timeout)
+            return try await forwarder.call(path, request, for: caller.principal, timeout: timeout)
         } catch {
             throw Failure(error)
         }

@@ -81,10 +81,10 @@ extension KafkaAdmin {
     ) async -> Kafka.CreatePartitions.Response {
         var response = Kafka.CreatePartitions.Response()
         let image = metadata
-        // Topics that the caller may not alter are left out, so that the sum reveals nothing about them.
+        // Topics that the caller may not describe are left out, so that the sum reveals nothing about them.
         let added = request.topics.reduce(0) { sum, topic in
             guard let known = image.topic(named: topic.name),
-                authorizer.allows(.alter, .topic(topic.name), to: caller)
+                services.metadata.visibility(for: caller).includes(.topic(topic.name))
             else { return sum }
             return sum + max(0, Int(topic.partitionCount) - known.partitions.count)
         }

@@ -1,3 +1,4 @@
+internal import Access
 internal import Essentials
 internal import Groups
 internal import KafkaWire
