@@ -61,20 +61,24 @@ final class Authorizer: Sendable {
         _ operation: AccessOperation, _ resource: AccessResource, isNamed: Bool = true,
         of caller: Caller
     ) throws(Failure) {
-        guard mode != .off else { return }
+        // A password or token can be revoked without ACLs, too.
+        guard mode != .off || caller.grants != nil else { return }
         try require(.operation(operation, resource), isNamed: isNamed, of: caller)
     }
 
     func require(_ permission: Permission, isNamed: Bool, of caller: Caller) throws(Failure) {
         let version = version
         switch permission {
+        case _ where mode == .off:
+            break
         case .operation(let operation, let resource):
             try check(operation, AccessRule.Scope(resource), isNamed: isNamed, of: caller)
         case .subscription(let pattern):
             try check(pattern: pattern, of: caller)
         }
-        guard mode == .enforce, !caller.isNode else { return }
-        (caller.grants as? Grants)?.record(permission, at: version)
+        guard !caller.isNode, let grants = caller.grants as? Grants else { return }
+        if permission.isForChange { grants.markAsChange() }
+        if mode == .enforce { grants.record(permission, at: version) }
     }
 
     /// Authorizes an operation on a topic and looks the topic up; returns `nil` if it does not exist.
@@ -102,9 +106,9 @@ final class Authorizer: Sendable {
     /// An internal topic keeps for good the shape in which it is made, so only an operator may make one.
     func requireCreation(ofTopic name: String, of caller: Caller) throws(Failure) {
         if InternalTopics.contains(name) { try require(.alter, .cluster, of: caller) }
-        if !rulesAllow(.create, .cluster, to: caller) {
-            try require(.create, .topic(name), of: caller)
-        }
+        try require(
+            .create, rulesAllow(.create, .cluster, to: caller) ? .cluster : .topic(name), of: caller
+        )
     }
 
     /// A producer id is for whoever may write some topic (KIP-679).

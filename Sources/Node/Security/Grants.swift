@@ -9,7 +9,7 @@ enum Permission: Hashable, Sendable {
     /// To describe every topic that the pattern can match.
     case subscription(pattern: String)
 
-    fileprivate var isForChange: Bool {
+    var isForChange: Bool {
         guard case .operation(let operation, _) = self else { return false }
         return operation != .read && operation != .describe && operation != .describeConfigs
     }
@@ -50,9 +50,11 @@ final class Grants: RevocableGrants {
         state.withLock { state in
             state.permissions.insert(permission)
             state.version = min(state.version, version)
-            state.isChange = state.isChange || permission.isForChange
         }
     }
+
+    /// Records that the request may take effect from now on, so that its client must get the result.
+    func markAsChange() { state.withLock { $0.isChange = true } }
 
     /// Forgets the permissions, because the request no longer depends on them.
     func removeAll() { state.withLock { $0.permissions = [] } }

@@ -81,7 +81,13 @@ final class GroupService: Sendable {
         _ operation: GroupOperation, assigned topics: [String], in group: String, of caller: Caller
     ) throws(Failure) {
         guard authorizer.mode != .off else { return }
-        (caller.grants as? Grants)?.removeAll()
+        let grants = caller.grants as? Grants
+        // A revocation that the periodic check has not seen yet must not be forgotten.
+        if let denial = grants?.revocation(isResponding: false), denial.status == .permissionDenied
+        {
+            throw denial
+        }
+        grants?.removeAll()
         try authorize(GroupAccess(operation, group), of: caller)
         for topic in Set(topics).sorted() {
             // A member that loses the permission to read must not keep the partitions from others.

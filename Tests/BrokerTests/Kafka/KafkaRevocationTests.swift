@@ -60,12 +60,16 @@ import Testing
         }
     }
 
-    @Test func aJoinThatWaitsForAnotherMemberEndsWithTheGroupsACL() async throws {
+    /// The handler of a large request runs on another event loop than its connection.
+    @Test(arguments: [0, 3 << 19])
+    func aJoinThatWaitsForAnotherMemberEndsWithTheGroupsACL(metadataBytes: Int) async throws {
         try await withBroker { cluster, client in
             let join = Kafka.JoinGroup.Request(
                 groupID: "g", sessionTimeoutMilliseconds: 600_000,
                 rebalanceTimeoutMilliseconds: .max, protocolType: "test",
-                protocols: [.init(name: "any", metadata: ByteBuffer())])
+                protocols: [
+                    .init(name: "any", metadata: ByteBuffer(repeating: 0, count: metadataBytes))
+                ])
             #expect(try await client.ask(Kafka.JoinGroup.self, join, version: 3).error == nil)
             try await client.send(Kafka.JoinGroup.self, join, version: 3)
             try await KafkaTestClient.with(port: client.port) { other in

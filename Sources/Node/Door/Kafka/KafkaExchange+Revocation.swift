@@ -1,5 +1,6 @@
 internal import Essentials
 internal import KafkaWire
+internal import NIOCore
 
 /// Ends requests whose credential or permissions were revoked (X7).
 ///
@@ -8,7 +9,8 @@ internal import KafkaWire
 extension KafkaExchange {
     func checkRevocation() {
         onRevocationCheck?()
-        guard ending == nil, let failure = grants?.revocation(isResponding: false) else { return }
+        guard ending == nil, !isDenialPending, let failure = grants?.revocation(isResponding: false)
+        else { return }
         let onCancel = onCancel
         end(.hangUp(reason: failure.message))
         onCancel?()
@@ -21,12 +23,22 @@ extension KafkaCall {
         completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {
         let call = forService(completion: completion)
-        exchange.onRevocationCheck = { [grants = exchange.grants] in
-            guard let denial = grants?.revocation(isResponding: false),
-                denial.status == .permissionDenied
-            else { return }
-            grants?.removeAll()
-            call.abort(denial)
+        // The call of a large request lives on another event loop than its exchange.
+        exchange.eventLoop.runNow { [exchange] in
+            guard exchange.ending == nil else { return }
+            exchange.onRevocationCheck = { [unowned exchange] in
+                guard !exchange.isDenialPending, let grants = exchange.grants,
+                    let denial = grants.revocation(isResponding: false),
+                    denial.status == .permissionDenied
+                else { return }
+                exchange.isDenialPending = true
+                call.eventLoop.runNow {
+                    // A response that is already on its way must still fail the check.
+                    guard !call.isOver else { return }
+                    grants.removeAll()
+                    call.abort(denial)
+                }
+            }
         }
         return call
     }

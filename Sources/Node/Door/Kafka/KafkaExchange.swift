@@ -43,6 +43,8 @@ final class KafkaExchange: @unchecked Sendable {
     var onCancel: (() -> Void)?
     /// Called before each periodic check for revocations, so that a handler can respond with an error first.
     var onRevocationCheck: (() -> Void)?
+    /// Its handler is about to respond with a denial, so the connection need not be closed.
+    var isDenialPending = false
     /// What the request depends on, once it has begun.
     private(set) var grants: Grants?
     /// Called once with the `Response`, or with `nil` if the exchange ends without one.
