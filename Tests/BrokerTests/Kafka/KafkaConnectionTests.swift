@@ -266,9 +266,8 @@ import Testing
         let other = other(holding: 400_000)
         other.beginWrite()
         try produce(1)
-        let topics = (0..<1_500).map { _ in
-            Kafka.Produce.Request.Topic(name: String(repeating: "t", count: 200))
-        }
+        let records = ByteBuffer(repeating: 0, count: 300_000)
+        let topics = [Kafka.Produce.Request.Topic(name: "t", partitions: [.init(records: records)])]
         var large = ByteBuffer()
         for piece in Kafka.Produce.frame(
             .init(topics: topics), version: 9, correlationID: 2, clientID: "c")
