@@ -125,7 +125,12 @@ package struct KafkaReader {
     {
         guard let count = try length(Int32.self) else { return nil }
         guard count <= buffer.readableBytes / MemoryLayout<Element>.size else { throw .truncated }
-        try self.count { cost throws(RequestCost.Refusal) in try cost.add(integers: count) }
+        try self.count { cost throws(RequestCost.Refusal) in
+            guard Element.bitWidth == 8 else { return try cost.add(integers: count) }
+            // Single bytes are types, which get no result of their own.
+            try cost.add(fields: count)
+            try cost.add(bytes: count)
+        }
         var values: [Element] = []
         values.reserveCapacity(count)
         for _ in 0..<count { values.append(try integer()) }

@@ -37,6 +37,10 @@ package final class MemoryAccount: @unchecked Sendable {
     var isAuthenticated: Bool
     var isClosed = false
     var admission = Admission.none
+    /// The part of its requests that has passed the queue in the express lane.
+    var expressBytes = 0
+    /// It has abandoned a request, or another connection from its address did shortly before it was opened.
+    var isSuspect = false
     private var holdings = MemoryPool.allCases.map { _ in Holding() }
     private let pendingWrites = Atomic(0)
 
@@ -63,6 +67,12 @@ package final class MemoryAccount: @unchecked Sendable {
         budget.update { !isAuthenticated || $0.isUnderPressure }
     }
 
+    /// Counts a new connection as unauthenticated, or closes it if there is no room.
+    func accept(bytes: Int) { budget.update { $0.accept(self, bytes: bytes) } }
+
+    /// Records that a large request was admitted and never arrived.
+    package func recordAbandonedRequest() { budget.update { $0.suspect(self) } }
+
     /// Moves what the connection holds out of the allowance for unauthenticated connections.
     package func authenticate() { budget.update { $0.authenticate(self) } }
 
@@ -86,7 +96,7 @@ package final class MemoryAccount: @unchecked Sendable {
 
     /// Takes more memory for a request that was admitted; returns `false` if the request has to be refused.
     package func charge(_ bytes: Int, to pool: MemoryPool = .requests) -> Bool {
-        budget.update { $0.charge(bytes, to: pool, for: self) }
+        budget.update { $0.chargeDecoded(bytes, to: pool, for: self) }
     }
 
     /// Takes memory only if it fits below the pool's limit.
@@ -109,6 +119,11 @@ package final class MemoryAccount: @unchecked Sendable {
     /// Records that more of an admitted request has arrived, so that the connection does not count as stalled.
     package func received(_ bytes: Int, in pool: MemoryPool = .requests) {
         budget.update { $0.recordProgress(bytes, in: pool, for: self) }
+    }
+
+    /// Records that the socket has taken more of the responses.
+    func sent(_ bytes: Int) {
+        budget.update { $0.recordProgress(bytes, in: .responses, for: self) }
     }
 
     /// Records that a produce request waits for disks or replicas, which is no stall of its client.

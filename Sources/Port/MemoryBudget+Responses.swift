@@ -1,24 +1,30 @@
+internal import Essentials
 internal import NIOCore
 internal import Synchronization
 
 /// Memory for responses, which is taken before their records are read.
 ///
 /// From half of the pool on, reads become smaller and then wait, in the order of their arrival. A connection that holds
-/// nothing always gets a little, so clients that do not read their responses cannot starve the others.
+/// nothing gets one batch up to seven eighths of the pool. Beyond that it waits too, and clients that do not read their
+/// responses are evicted for it.
 extension MemoryBudget {
     /// Memory of the pool `responses`, which is released with the last reference to it.
     package final class Share: Sendable {
         private let account: MemoryAccount
         private let count: Atomic<Int>
+        /// What is counted in addition until `resize`, because a read returns at least one whole batch.
+        private let padding: Atomic<Int>
 
         /// Wraps `count` bytes that the account holds already.
-        fileprivate init(_ count: Int, of account: MemoryAccount) {
+        fileprivate init(_ count: Int, padding: Int = 0, of account: MemoryAccount) {
+            self.padding = Atomic(padding)
             self.account = account
             self.count = Atomic(count)
         }
 
         deinit {
-            account.budget.update { [account, bytes = byteCount] in
+            let bytes = byteCount + padding.load(ordering: .relaxed)
+            account.budget.update { [account] in
                 $0.release(share: bytes, of: account)
             }
         }
@@ -27,7 +33,9 @@ extension MemoryBudget {
 
         /// Sets the size to what was needed in the end, which may be more than was granted.
         package func resize(to bytes: Int) {
-            account.take(bytes - count.exchange(bytes, ordering: .relaxed), from: .responses)
+            let old =
+                count.exchange(bytes, ordering: .relaxed) + padding.exchange(0, ordering: .relaxed)
+            account.take(bytes - old, from: .responses)
         }
     }
 
@@ -60,6 +68,8 @@ extension MemoryBudget {
 
     /// A read gets at least this much, unless it wants less.
     package static let leastReadBytes = 64 << 10
+    /// The largest batch that producers send by default.
+    static let likelyBatchBytes = 1 << 20
 
     /// Takes up to `bytes` for the connection `owner`, or else calls `body` later, once, on any thread.
     package func take(
@@ -71,7 +81,25 @@ extension MemoryBudget {
             if let share = ledger.grantInTurn(bytes, to: account) { return .share(share) }
             let waiter = Waiter(bytes, for: account, body)
             ledger.readers.append(waiter)
+            scheduleReaderCheck(&ledger)
             return .waits(waiter)
+        }
+    }
+
+    /// Looks for stalled connections once a second while reads wait.
+    private func scheduleReaderCheck(_ ledger: inout MemoryLedger) {
+        guard !ledger.isReaderCheckScheduled, !ledger.readers.isEmpty else { return }
+        ledger.isReaderCheckScheduled = true
+        ledger.effects.append { [weak self] in
+            _ = Task { [weak self] in
+                try? await Task.sleep(for: .seconds(1))
+                guard let self else { return }
+                self.update { ledger in
+                    ledger.isReaderCheckScheduled = false
+                    ledger.evictForReaders()
+                    self.scheduleReaderCheck(&ledger)
+                }
+            }
         }
     }
 
@@ -118,11 +146,38 @@ extension MemoryLedger {
     private mutating func grant(_ bytes: Int, to account: MemoryAccount) -> MemoryBudget.Share? {
         let least = min(max(0, bytes), MemoryBudget.leastReadBytes)
         let free = limits.backPressureLevel(of: .responses) - self[.responses].used
-        guard free >= least || account[.responses].bytes == 0 else { return nil }
         let granted = max(least, min(bytes, free))
+        var padding = 0
+        if free < least {
+            guard account[.responses].bytes == 0 else { return nil }
+            padding = MemoryBudget.likelyBatchBytes - granted
+            let fits = self[.responses].used + granted + padding <= limits[.responses] / 8 * 7
+            // X2: nodes, and readers inside this one, do not wait for clients.
+            guard fits || account.evict == nil else {
+                readersStarvedSince = readersStarvedSince ?? now
+                return nil
+            }
+        }
+        if account.evict != nil { readersStarvedSince = nil }
         if account.number == 0, let id = account.id, accounts[id] == nil { accounts[id] = account }
-        count(granted, in: .responses, for: account)
-        return MemoryBudget.Share(granted, of: account)
+        count(granted + padding, in: .responses, for: account)
+        return MemoryBudget.Share(granted, padding: padding, of: account)
+    }
+
+    /// Evicts clients that do not read their responses, if a connection that holds none has to wait.
+    mutating func evictForReaders() {
+        wakeReaders(isOwnerFree: true)
+        guard readers.contains(where: { $0.account[.responses].bytes == 0 }) else { return }
+        // A client can keep one response for ever while it reads others.
+        let isStuck = readersStarvedSince.map { now >= $0 + .seconds(30) } ?? false
+        let victims = accounts.values.filter {
+            isStalled($0, in: .responses) || isStuck && $0[.responses].bytes > 0 && $0.evict != nil
+        }
+        var excess = self[.responses].used - limits.backPressureLevel(of: .responses)
+        for account in ranked(victims, in: .responses) where excess > 0 {
+            excess -= account[.responses].bytes
+            evict(account, from: .responses)
+        }
     }
 
     /// Grants what there is to the reads that have waited longest, and to connections that hold nothing.

@@ -6,7 +6,7 @@ internal import Synchronization
 ///
 /// The budget is divided into pools, and each connection has a `MemoryAccount` in it. As a pool fills:
 /// 1. From half of its limit on, large requests and reads wait. Connections that hold little are still served.
-/// 2. While requests wait, connections that hold request memory without making progress are closed.
+/// 2. While requests or reads wait, connections that hold that memory without making progress are closed.
 /// 3. At the limit, the connections that have held the most for the longest time are closed.
 ///
 /// `MemoryLedger` makes these decisions. This type adds the lock, the clock and the log.
@@ -20,6 +20,11 @@ package final class MemoryBudget: Sendable {
         package var evictions: Int
         package var refusals: Int
     }
+
+    /// A connection or a request is stalled if it has made no progress for this long.
+    package static let stallTime = Duration.seconds(3)
+    /// Progress with requests is to move their size divided by this, so each arrives within 30 seconds.
+    package static let progressDivisor = 10
 
     package let limits: MemoryLimits
     private let clock: @Sendable () -> MonotonicTime

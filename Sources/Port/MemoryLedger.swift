@@ -16,9 +16,11 @@ struct MemoryLedger {
 
     /// A connection may always hold this much of its requests.
     private static let leastShare = 16 << 10
-    /// A connection is stalled if it has moved neither all that it holds nor `progressBytes` in this time.
-    private static let stallTime = Duration.seconds(3)
-    private static let progressBytes = 256 << 10
+    /// The least that counts as progress, unless it is all that the connection holds.
+    private static let progressBytes = 64 << 10
+    /// For how long new connections are suspect after one from their address has abandoned a request.
+    private static let suspicionTime = Duration.seconds(60)
+    private static let maxHosts = 4096
 
     let limits: MemoryLimits
     let logger: Logger?
@@ -29,6 +31,14 @@ struct MemoryLedger {
     var accounts: [ObjectIdentifier: MemoryAccount] = [:]
     /// Reads that wait for the pool `responses`.
     var readers = CircularBuffer<MemoryBudget.Waiter>()
+    var isReaderCheckScheduled = false
+    /// Since when connections without response memory have been refused some, without an exception.
+    var readersStarvedSince: MonotonicTime?
+    /// The sum of the accounts' `expressBytes`.
+    private var expressBytes = 0
+    /// When a connection from each address last abandoned a request.
+    private var suspectHosts: [String: MonotonicTime] = [:]
+    private var nodeHosts: Set<String> = []
     /// Requests that wait for the pool `requests`; an entry is void once its account has another ticket.
     private var queue = CircularBuffer<(account: MemoryAccount, ticket: Int)>()
     private var pools = MemoryPool.allCases.map { _ in PoolState() }
@@ -52,7 +62,40 @@ struct MemoryLedger {
     mutating func open(_ account: MemoryAccount) {
         lastNumber += 1
         account.number = lastNumber
+        account.isSuspect =
+            suspectHosts[account.host].map { now < $0 + Self.suspicionTime } ?? false
         if let id = account.id { accounts[id] = account }
+    }
+
+    /// Counts a new connection, or closes it if the pool is full of handshakes that may still finish.
+    mutating func accept(_ account: MemoryAccount, bytes: Int) {
+        let (pool, limit) = (MemoryPool.unauthenticated, limits.unauthenticated)
+        // The rest is for the messages of the handshakes, and for nodes.
+        let level = limit - limit / (nodeHosts.contains(account.host) ? 32 : 16) - bytes
+        if self[pool].used > level {
+            let holders = accounts.values.filter { $0[pool].bytes > 0 }
+            let counts = Dictionary(holders.map { ($0.host, 1) }, uniquingKeysWith: +)
+            let own = counts[account.host, default: 0] + 1
+            let victims = holders.filter {
+                isStalled($0, in: pool) || counts[$0.host, default: 0] > own
+            }
+            for victim in ranked(victims, in: pool) where self[pool].used > level {
+                evict(victim, from: pool)
+            }
+        }
+        if self[pool].used <= level {
+            count(bytes, in: pool, for: account)
+        } else {
+            self[pool].refusals += 1
+            if let evict = account.evict { effects.append(evict) }
+            close(account)
+        }
+    }
+
+    mutating func suspect(_ account: MemoryAccount) {
+        account.isSuspect = true
+        if suspectHosts.count == Self.maxHosts { suspectHosts = [:] }
+        suspectHosts[account.host] = now
     }
 
     mutating func authenticate(_ account: MemoryAccount) {
@@ -66,19 +109,23 @@ struct MemoryLedger {
     }
 
     mutating func protect(_ account: MemoryAccount) {
+        if nodeHosts.count == Self.maxHosts { nodeHosts = [] }
+        nodeHosts.insert(account.host)
         if let evict = account.evict.take() { effects.append { _ = evict } }
         authenticate(account)
     }
 
     mutating func close(_ account: MemoryAccount) {
         guard !account.isClosed else { return }
+        if account.expressBytes > 0 { suspect(account) }
+        let heldResponses = account[.responses].bytes > 0
         for pool in MemoryPool.allCases { count(-account[pool].bytes, in: pool, for: account) }
         account.isClosed = true
         if let id = account.id, accounts[id] === account { accounts[id] = nil }
         if let evict = account.evict.take() { effects.append { _ = evict } }
         leaveQueue(account)
         admitQueued()
-        wakeReaders(isOwnerFree: false)
+        wakeReaders(isOwnerFree: heldResponses)
     }
 
     // MARK: Counting
@@ -116,6 +163,13 @@ struct MemoryLedger {
         state.exhaustedSince = isExhausted ? state.exhaustedSince ?? now : nil
         (self[pool], account[pool]) = (state, holding)
         if bytes < 0 { recordProgress(-bytes, in: pool, for: account) }
+        if pool == .requests, bytes < 0, account.expressBytes > 0 {
+            // The end of a small call frees nothing of the express lane.
+            let freed = -bytes > Self.leastShare ? -bytes : 0
+            let left = min(max(0, account.expressBytes - freed), holding.bytes)
+            expressBytes -= account.expressBytes - left
+            account.expressBytes = left
+        }
         return pool
     }
 
@@ -124,7 +178,9 @@ struct MemoryLedger {
         guard pool != .unauthenticated else { return }
         var holding = account[pool]
         holding.movedBytes += bytes
-        if holding.movedBytes >= min(holding.bytes, Self.progressBytes) {
+        // Announcing a request costs nothing, so a client has to move a part of what it holds.
+        let part = pool == .responses ? 0 : holding.bytes / MemoryBudget.progressDivisor
+        if holding.movedBytes >= min(holding.bytes, max(Self.progressBytes, part)) {
             (holding.progressTime, holding.movedBytes) = (now, 0)
         }
         account[pool] = holding
@@ -141,17 +197,21 @@ struct MemoryLedger {
             account.admission = .none
             return true
         }
-        // A request that cannot queue is refused later than others begin to wait.
+        // A request that cannot queue is refused later than others begin to wait, but does not pass them.
+        let level = onRoom == nil ? limits[pool] / 4 * 3 : limits[pool] / 2
         let fits =
-            onRoom == nil
-            ? hasRoom(for: bytes, in: pool, below: limits[pool] / 4 * 3)
-            : queue.isEmpty && hasRoom(for: bytes, in: pool, below: limits[pool] / 2)
+            (queue.isEmpty || pool != .requests) && hasRoom(for: bytes, in: pool, below: level)
         // The fair shares of all holders add up to a quarter of the pool.
         let share = max(Self.leastShare, limits[pool] / 4 / (self[pool].holders + 1))
-        if fits || account[pool].bytes + bytes <= share || !account.isAuthenticated
+        let isDue =
+            fits || account[pool].bytes + bytes <= share || !account.isAuthenticated
             || isExempt(account, in: pool)
-        {
+        if isDue || pool == .requests && fitsExpressLane(bytes, for: account) {
             if charge(bytes, to: pool, for: account) {
+                if !isDue {
+                    account.expressBytes += bytes
+                    expressBytes += bytes
+                }
                 if case .granted = account.admission {
                     // The evictions for this charge have let the same request in from the queue.
                     count(-bytes, in: pool, for: account)
@@ -173,7 +233,29 @@ struct MemoryLedger {
         return false
     }
 
-    mutating func charge(_ bytes: Int, to pool: MemoryPool, for account: MemoryAccount) -> Bool {
+    /// Whether a request of ordinary size may pass the queue, in an eighth of the pool that is kept for those.
+    ///
+    /// Suspect connections get half of it, so a client that only announces requests cannot fill it by reconnecting.
+    private func fitsExpressLane(_ bytes: Int, for account: MemoryAccount) -> Bool {
+        account[.requests].bytes + bytes <= min(2 << 20, limits.requests / 32)
+            && expressBytes + bytes <= limits.requests / (account.isSuspect ? 16 : 8)
+            && self[.requests].used + bytes <= limits.requests
+    }
+
+    /// Charges for decoding, which precedes authorization and so may take only half of `requests`.
+    mutating func chargeDecoded(_ bytes: Int, to pool: MemoryPool, for account: MemoryAccount)
+        -> Bool
+    {
+        guard pool != .requests || account[pool].bytes + bytes <= limits.requests / 2 else {
+            self[pool].refusals += 1
+            return false
+        }
+        return charge(bytes, to: pool, for: account)
+    }
+
+    private mutating func charge(_ bytes: Int, to pool: MemoryPool, for account: MemoryAccount)
+        -> Bool
+    {
         guard account.isAuthenticated else {
             change(by: bytes, in: pool, for: account)
             return !account.isClosed
@@ -245,24 +327,30 @@ struct MemoryLedger {
     private mutating func evictStalled(in pool: MemoryPool) -> Bool {
         guard now >= self[pool].nextStallCheck else { return false }
         self[pool].nextStallCheck = now + .milliseconds(100)
-        let (start, evictions) = (now - Self.stallTime, self[pool].evictions)
-        let stalled = accounts.values.filter {
-            $0[pool].bytes > 0 && $0[pool].progressTime <= start && $0.evict != nil
-                && !$0.hasPendingWrites
+        let evictions = self[pool].evictions
+        var stalled = accounts.values.filter { isStalled($0, in: pool) && !$0.hasPendingWrites }
+        for account in stalled where pool == .requests && account.expressBytes > Self.leastShare {
+            if isStalled(account, in: pool) { evict(account, from: pool) }
         }
+        stalled.removeAll { !isStalled($0, in: pool) }
         var excess = stalled.reduce(0) { $0 + $1[pool].bytes } - limits[pool] / 4
-        guard excess > 0 else { return false }
+        guard excess > 0 else { return self[pool].evictions > evictions }
         // An eviction may admit a queued request, whose connection is then stalled no longer.
         let sizes = ranked(stalled, in: pool).map { ($0, $0[pool].bytes) }
         for (account, bytes) in sizes where excess > 0 {
             excess -= bytes
-            if account[pool].progressTime <= start { evict(account, from: pool) }
+            if isStalled(account, in: pool) { evict(account, from: pool) }
         }
         return self[pool].evictions > evictions
     }
 
+    func isStalled(_ account: MemoryAccount, in pool: MemoryPool) -> Bool {
+        account[pool].bytes > 0 && account.evict != nil
+            && now >= account[pool].progressTime + MemoryBudget.stallTime
+    }
+
     /// Sorts accounts by the order of their eviction: by size, weighted by the time without progress.
-    private func ranked(_ holders: [MemoryAccount], in pool: MemoryPool) -> [MemoryAccount] {
+    func ranked(_ holders: [MemoryAccount], in pool: MemoryPool) -> [MemoryAccount] {
         // An address that floods the port loses its own connections first.
         let counts =
             pool == .unauthenticated
@@ -271,13 +359,15 @@ struct MemoryLedger {
             let seconds = (now - account[pool].progressTime) / .seconds(1)
             // The weight of an authenticated client is bounded, because its streams may be idle for days.
             let weight = counts[account.host].map { $0 * (0.05 + seconds) } ?? 1 + min(seconds, 7)
-            return (account: account, score: Double(account[pool].bytes) * weight)
+            // A client that reads its responses goes after all that do not.
+            let factor: Double = pool == .responses && isStalled(account, in: pool) ? 1e9 : 1
+            return (account: account, score: Double(account[pool].bytes) * weight * factor)
         }
         return scores.sorted { ($0.score, $1.account.number) > ($1.score, $0.account.number) }
             .map(\.account)
     }
 
-    private mutating func evict(_ account: MemoryAccount, from pool: MemoryPool) {
+    mutating func evict(_ account: MemoryAccount, from pool: MemoryPool) {
         guard let evict = account.evict else { return }
         effects.append(evict)
         self[pool].evictions += 1

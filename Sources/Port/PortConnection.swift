@@ -59,7 +59,7 @@ package final class PortConnection: @unchecked Sendable {
 
     /// Prepares a connection that the listener has accepted.
     func start() throws {
-        memory.take(Self.fixedBytes, from: .unauthenticated)
+        memory.accept(bytes: Self.fixedBytes)
         try channel.syncOptions?.setOption(
             .recvAllocator, value: ReceiveBuffers(size: readSize, account: memory))
         guard isOnProbation else { return }

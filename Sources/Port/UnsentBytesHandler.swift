@@ -2,7 +2,7 @@ package import NIOCore
 
 /// Counts what was written to a connection against the pool `responses`, until the socket has taken it.
 ///
-/// Usually the socket takes everything at once, and the budget is not touched.
+/// Usually the socket takes everything at once, and nothing is counted. What it takes is reported as progress.
 package final class UnsentBytesHandler: ChannelOutboundHandler {
     package typealias OutboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
@@ -10,6 +10,7 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     /// What a write and a flush that wait take beside their bytes; over TLS each flush has a buffer of its own.
     private static let writeOverhead = 128
     private static let flushOverhead = 4 << 10
+    private static let reportBytes = 64 << 10
 
     /// `false` for the connections of nodes.
     package var isCounting = true
@@ -17,6 +18,10 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     /// Bytes since the last flush, without those that `shares` count already.
     private var unflushedBytes = 0
     private var shares: [MemoryBudget.Share] = []
+    /// Bytes that were flushed, and not yet reported as sent.
+    private var unreportedBytes = 0
+    private var writtenBytes = 0
+    private var isPolling = false
 
     package init(_ account: MemoryAccount) {
         self.account = account
@@ -31,22 +36,40 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
     package func write(
         context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?
     ) {
-        unflushedBytes += unwrapOutboundIn(data).readableBytes + Self.writeOverhead
+        let bytes = unwrapOutboundIn(data).readableBytes
+        unflushedBytes += bytes + Self.writeOverhead
+        writtenBytes += bytes
         context.write(data, promise: promise)
     }
 
     package func flush(context: ChannelHandlerContext) {
         let (bytes, held) = (max(0, unflushedBytes), shares)
         (unflushedBytes, shares) = (0, [])
+        (unreportedBytes, writtenBytes) = (unreportedBytes + writtenBytes, 0)
         context.flush()
-        guard isCounting, bytes > 0 || !held.isEmpty,
-            let waiting = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes),
-            waiting > 0
+        guard isCounting, reportProgress(of: context.channel) > 0, bytes > 0 || !held.isEmpty
         else { return }
         // A buffer stays in memory until its last byte is sent, so the whole flush counts.
         let share = account.share(ofResponse: bytes + Self.flushOverhead)
         let isSent = context.eventLoop.makePromise(of: Void.self)
         isSent.futureResult.whenComplete { _ in withExtendedLifetime((share, held)) {} }
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: isSent)
+    }
+
+    /// Reports what the socket has taken, now and once a second until it has all; returns the bytes that wait.
+    private func reportProgress(of channel: any Channel) -> Int {
+        let waiting = (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        if unreportedBytes - waiting >= Self.reportBytes {
+            account.sent(unreportedBytes - waiting)
+            unreportedBytes = waiting
+        }
+        if waiting > 0, !isPolling, channel.isActive {
+            isPolling = true
+            channel.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) {
+                self.isPolling = false
+                _ = self.reportProgress(of: channel)
+            }
+        }
+        return waiting
     }
 }

@@ -1,3 +1,4 @@
+internal import Essentials
 internal import HTTP2
 internal import NIOCore
 internal import Port
@@ -14,6 +15,8 @@ extension ServerCall {
         /// The connection counts `body` among its complete requests.
         var isComplete = false
         var isWrite = false
+        /// While a large message arrives: when it last made progress, and the call's `receivedBytes` then.
+        var progress: (time: NIODeadline, bytes: Int)?
     }
 
     /// The state of a call and its stream, with a small response.
@@ -21,6 +24,8 @@ extension ServerCall {
     private static let smallResponseBytes = 512
     /// What a queued message takes beside its bytes.
     private static let messageOverheadBytes = 256
+    /// The arrival of smaller messages is not watched.
+    private static let largeBodyBytes = 16 << 10
 
     /// Counts `bytes` more against the memory budget until the call ends.
     ///
@@ -54,11 +59,28 @@ extension ServerCall {
     func admitBody(_ bytes: Int) -> Bool {
         guard connection.memory.admit(bytes, to: pool) else { return false }
         held.body += bytes
+        if held.progress == nil, held.body > Self.largeBodyBytes, pool == .requests {
+            held.progress = (eventLoop.now, receivedBytes)
+            connection.watchBodies()
+        }
         return true
     }
 
+    /// Fails the call if its message arrives too slowly while others need the memory.
+    func failIfStalled() {
+        guard !isClosed, let progress = held.progress else { return }
+        if receivedBytes - progress.bytes >= held.body / MemoryBudget.progressDivisor {
+            held.progress = (eventLoop.now, receivedBytes)
+        } else if eventLoop.now >= progress.time + TimeAmount(MemoryBudget.stallTime),
+            connection.memory.isUnderPressure
+        {
+            fail(.memoryExhausted)
+            stream.reset(.cancel)
+        }
+    }
+
     func completeBody() {
-        held.isComplete = true
+        (held.isComplete, held.progress) = (true, nil)
         connection.changeCompleteBytes(by: held.body)
     }
 
@@ -66,6 +88,7 @@ extension ServerCall {
     func releaseBody(keepingDecoded decoded: Int = .max) {
         let old = held
         request = ByteBuffer()
+        held.progress = nil
         (held.body, held.decoded, held.isComplete) = (0, min(old.decoded, decoded), false)
         connection.memory.release(old.body + old.decoded - held.decoded, to: pool)
         if old.isComplete { connection.changeCompleteBytes(by: -old.body) }
@@ -73,6 +96,7 @@ extension ServerCall {
 
     /// Frees the request of a closed call, whose stream may stay open for as long as the client does not read.
     func releaseRequest() {
+        if held.progress != nil { connection.memory.recordAbandonedRequest() }
         assembler = MessageFraming.Assembler()
         releaseBody(keepingDecoded: 0)
         if held.isWrite { connection.memory.endWrite() }

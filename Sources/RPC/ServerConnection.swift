@@ -39,6 +39,7 @@ final class ServerConnection: @unchecked Sendable {
     private var isAuthenticated = false
     private var isProtected = false
     private var arrivalWatch: Scheduled<Void>?
+    private var bodyWatch: Scheduled<Void>?
     private let logger: Logger
     let meter: CallMeter
     let log: CallLog
@@ -173,6 +174,18 @@ final class ServerConnection: @unchecked Sendable {
         watchArrivals()
     }
 
+    /// Judges each large message that is arriving by its own progress, which other calls cannot make up for.
+    func watchBodies() {
+        guard bodyWatch == nil, !hasEnded else { return }
+        bodyWatch = eventLoop.scheduleTask(in: .seconds(1)) { [self] in
+            bodyWatch = nil
+            for call in carrier?.calls ?? [] where call.held.progress != nil {
+                call.failIfStalled()
+                watchBodies()
+            }
+        }
+    }
+
     /// Ends requests that have stopped arriving, which would keep their memory and their connection for ever.
     private func watchArrivals() {
         guard arrivalWatch == nil, !hasEnded else { return }
@@ -200,6 +213,7 @@ final class ServerConnection: @unchecked Sendable {
         life = .ended
         deadlines.cancelAll()
         arrivalWatch?.cancel()
+        bodyWatch?.cancel()
         port = nil
         let handlers = endHandlers
         endHandlers = []

@@ -46,6 +46,7 @@ import Testing
         limits.requests = 200
         let memory = MemoryBudget(limits)
         let workers = RecordWorkers(memory: memory, threads: 2)
+        #expect(workers.maxBytes == 100)
         let gate = loop.makePromise(of: Void.self)
         let held = Mutex<[Int]>([])
         let large = perform(workers, for: first, maxBytes: 300) {

@@ -102,6 +102,16 @@ import Testing
         #expect(refusal == KafkaWireError.refused(.tooManyElements))
     }
 
+    @Test func aListOfBytesIsChargedByItsSize() throws {
+        var bytes = ByteBuffer()
+        bytes.writeInteger(Int32(500_000))
+        bytes.writeRepeatingByte(1, count: 500_000)
+        let cost = RequestCost { $0 == 500_000 }
+        var reader = KafkaReader(bytes, version: 0, isFlexible: false, cost: cost)
+        let types: [Int8] = try reader.integers()
+        #expect(types.count == 500_000)
+    }
+
     @Test func anAnnouncedLengthTakesNoMemory() {
         // A list of 2^31 - 1 topics, and one of 2^32 - 2, of which there is nothing.
         for (version, bytes) in [(5, "7fffffff"), (12, "00ffffffff0f")] as [(Int16, String)] {

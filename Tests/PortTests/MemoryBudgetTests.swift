@@ -83,9 +83,11 @@ import Testing
     }
 
     @Test func aChargeThatDoesNotFitIsRefusedAndEvictsNoSmallerHolder() {
-        let (other, greedy) = (open("other"), open("greedy"))
-        other.take(5 << 20)
-        #expect(!greedy.charge(12 << 20) && !greedy.charge(100 << 20) && greedy.charge(10 << 20))
+        let greedy = open("greedy")
+        // More than half of the pool.
+        #expect(!greedy.charge(9 << 20))
+        for name in ["a", "b"] { open(name).take(5 << 20) }
+        #expect(!greedy.charge(7 << 20) && greedy.charge(5 << 20))
         #expect(events.isEmpty && memory.usage(of: .requests).refusals == 2)
     }
 
@@ -100,7 +102,7 @@ import Testing
 
     @Test func anAddressThatFloodsThePortLosesItsOwnOldestConnections() {
         let login = open("login", host: "good", isAuthenticated: false)
-        login.take(PortConnection.fixedBytes, from: .unauthenticated)
+        login.accept(bytes: PortConnection.fixedBytes)
         #expect(login.admit(5_000))
         for number in 0..<100 {
             pass(.milliseconds(1))
@@ -112,6 +114,69 @@ import Testing
         #expect(memory.usage(of: .requests).bytes == 0)
         login.authenticate()
         #expect(memory.usage(of: .requests).bytes == 5_000)
+    }
+
+    @Test func aReconnectStormLetsHandshakesFinish() {
+        func connect(_ name: String, host: String = "h") {
+            open(name, host: host, isAuthenticated: false).accept(bytes: PortConnection.fixedBytes)
+        }
+        for number in 0..<16 { connect("\(number)") }
+        #expect(events == ["evict 15"])
+        connect("other", host: "other")
+        pass(.seconds(3))
+        connect("late")
+        #expect(events == ["evict 15", "evict 0", "evict 1"])
+    }
+
+    @Test func requestsThatCannotQueueDoNotPassTheQueue() {
+        let (a, b, kafka) = (open("a"), open("b"), open("kafka"))
+        #expect(a.admit(7 << 20) && !queue(4, "kafka", kafka) && !b.admit(4 << 20))
+        a.release(7 << 20)
+        #expect(events == ["room kafka"] && b.admit(4 << 20))
+    }
+
+    @Test func aTrickleIsNoProgressWithALargeRequest() {
+        let (slow, waiter) = (open("slow"), open("waiter"))
+        #expect(queue(8, "slow", slow))
+        pass(.seconds(3))
+        slow.received(300_000)
+        #expect(queue(4, "waiter", waiter) && events == ["evict slow"])
+    }
+
+    @Test func ordinaryRequestsPassAClientThatAnnouncesAndReconnects() {
+        let (producer, size) = (open("producer"), 400_000)
+        for round in 0..<4 {
+            let attackers = (0..<100).map { open("\(round) \($0)") }
+            for attacker in attackers { _ = attacker.admit(size) {} }
+            if round > 0 {
+                for account in [producer, open("new", host: "other")] {
+                    #expect(account.admit(size) {})
+                    account.release(size)
+                }
+            }
+            for attacker in attackers { attacker.close() }
+        }
+    }
+
+    @Test func readsWaitAtTheLimitAndOnlyClientsThatDoNotReadAreEvicted() throws {
+        var granted: [MemoryBudget.Share] = []
+        let large = open("large")
+        let response = large.share(ofResponse: 8 << 20)
+        let consumers = (0..<10).map { open("\($0)") }
+        for consumer in consumers {
+            let taken = memory.take(Self.megabyte, for: try #require(consumer.id)) { [world] _ in
+                world.record("room")
+            }
+            if case .share(let share) = taken { granted.append(share) }
+        }
+        for share in granted { share.resize(to: Self.megabyte) }
+        #expect(granted.count == 6 && events.isEmpty)
+        pass(.seconds(2))
+        for account in [large] + consumers[1..<6] { account.sent(64 << 10) }
+        pass(.seconds(2))
+        memory.update { $0.evictForReaders() }
+        #expect(events.filter { $0 != "room" } == ["evict 0"])
+        withExtendedLifetime((response, granted)) {}
     }
 
     @Test func itIsKnownForHowLongAndByWhomAPoolIsExhausted() {

@@ -158,7 +158,7 @@ import Testing
             }
             // Each may be over by what it always gets.
             #expect(
-                memory.usage(of: .responses).bytes <= 300_000 + 4 * MemoryBudget.leastReadBytes,
+                memory.usage(of: .responses).bytes <= 300_000 + 4 * MemoryBudget.likelyBatchBytes,
                 "seed \(seed)")
         }
         while let name = grants.names.first {

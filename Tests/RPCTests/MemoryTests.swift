@@ -118,9 +118,10 @@ import Testing
             for _ in 0..<4 { _ = try await send(Self.headerFlood(flags: 4), to: fixture) }
             try await wait(for: .unauthenticated) { $0.evictions >= 4 }
             #expect(memory.usage(of: .requests).bytes == 0)
-            // Idle connections fill the allowance, and the oldest make room for a new client.
+            // Idle connections fill the allowance, and make room for a new client once they are stalled.
             for _ in 0..<70 { _ = try await send(Self.start, to: fixture) }
-            try await wait(for: .unauthenticated) { $0.evictions > 4 }
+            try await wait(for: .unauthenticated) { $0.refusals + $0.evictions > 4 }
+            try await Task.sleep(for: MemoryBudget.stallTime)
             let answer = try await RawRequest.send(
                 ["content-type": "application/proto", "authorization": "alice"],
                 body: Array(repeating: 1, count: 2 << 20), port: fixture.server.port,
@@ -141,13 +142,28 @@ import Testing
             _ = try await send(bytes, to: fixture)
             try await wait(for: .requests) { $0.refusals == 8 }
             #expect(memory.usage(of: .requests).bytes > 2 << 20)
-            // The request is refused until the stalled connection is evicted for it.
+            // The request is refused until the stalled calls, or their connection, are ended for it.
             let large = ByteBuffer(repeating: 7, count: 2 << 20)
             while case .failure(let error) = await fixture.unary("/test/Echo", [large]) {
                 try #require(error == .memoryExhausted)
                 try await Task.sleep(for: .milliseconds(200))
             }
-            #expect(memory.usage(of: .requests).evictions == 1)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(2)))
+    func aStalledMessageLosesItsMemoryAndItsConnectionStays() async throws {
+        var limits = RPCLimits()
+        (limits.maxRequestPause, limits.keepAliveInterval) = (.seconds(600), .seconds(600))
+        try await Fixture.run(router, limits: limits, memory: memory) { fixture in
+            let fields = Self.fields("/test/Echo", type: "application/grpc")
+            let head = Self.frame(1, flags: 4, stream: 1, fields)
+            let channel = try await send(
+                Self.start + head + Self.frame(0, stream: 1, [0, 0, 0x20, 0, 0]), to: fixture)
+            try await wait(for: .requests) { $0.bytes > 2 << 20 }
+            try await wait(for: .requests) { $0.bytes < 1 << 20 }
+            #expect(memory.usage(of: .requests).evictions == 0)
+            try? await channel.close().get()
         }
     }
 

@@ -63,7 +63,7 @@ final class RecordWorkers: Sendable {
     }
 
     /// The most memory that a piece of work may take.
-    var maxBytes: Int { memory.budget.limits.requests }
+    var maxBytes: Int { memory.budget.limits[.decompression] }
 
     /// Performs `work` on a thread of its own and calls `completion` with the answer on `eventLoop`; with
     /// `nil` if it was cancelled, or the broker stops, before it began.
