@@ -450,7 +450,7 @@ package struct Settings: Sendable {
             "How long a partition knows an idempotent producer that sends nothing; repeated batches "
             + "are recognised for so long, unless producer.state.max.bytes is reached.")
     package let producerStateMaxBytes = Setting(
-        broker: "producer.state.max.bytes", .bytes(4_096...1 << 40), default: 256 << 20,
+        broker: "producer.state.max.bytes", .bytes(4_096...1 << 40), default: 512 << 20,
         documentation:
             "The memory for idempotent producers, at 384 bytes for each producer id in each partition. Beyond it a "
             + "broker forgets those that have been idle for five minutes, and refuses new ones if the active ones fill it."
@@ -604,7 +604,8 @@ package struct Settings: Sendable {
         broker: "transaction.state.max.bytes", .bytes(4_096...1 << 40), default: 128 << 20,
         documentation:
             "The memory for the transactional ids that a broker coordinates, at about 600 bytes each. Open "
-            + "transactions may use half as much in addition.")
+            + "transactions may use half as much in addition. Near the limit, ids that have been idle for a day expire early."
+    )
     package let maxPercentPerPrincipal = Setting(
         cluster: "max.percent.per.principal", node: "max.percent.per.principal",
         .integer(1...100, unit: "percent"), default: 50,

@@ -22,7 +22,8 @@ package struct StateAccounts: Sendable {
     package func bytes(of name: String) -> Int { accounts[name]?.bytes ?? 0 }
 
     /// How much of its limit the entity's owner uses; 1 is all of it.
-    package func fill(of name: String) -> Double { quota?.fill(for: owner(of: name)) ?? 0 }
+    package func fill(of name: String) -> Double { fill(for: owner(of: name)) }
+    package func fill(for principal: Principal) -> Double { quota?.fill(for: principal) ?? 0 }
 
     /// Lets an entity grow, which makes it the caller's. `charge` must follow in the same step.
     ///
@@ -30,13 +31,14 @@ package struct StateAccounts: Sendable {
     /// - Throws: a failure with `code` if the growth does not fit.
     package mutating func admit(
         _ growth: Int, to name: String, by caller: Principal?, isNew: Bool = false,
-        else code: ErrorCode
+        mayOverdraw: Bool = false, else code: ErrorCode
     ) throws(Failure) {
         guard growth > 0 else { return }
         let account = accounts[name] ?? Account()
         let owner = caller?.asOwner ?? account.owner
         try quota?.check(
-            growth, adopting: owner == account.owner ? 0 : account.bytes, isNew: isNew, for: owner,
+            growth, adopting: owner == account.owner ? 0 : account.bytes, isNew: isNew,
+            mayOverdraw: mayOverdraw, for: owner,
             else: code)
         setOwner(owner, of: name)
     }

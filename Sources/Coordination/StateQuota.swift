@@ -92,17 +92,19 @@ package final class StateQuota: Sendable {
     /// - Parameters:
     ///   - adopted: bytes that pass from another principal to this one.
     ///   - isNew: the growth creates an entity.
+    ///   - mayOverdraw: a refusal would harm clients that were admitted before, so it comes only at twice the limit.
     /// - Throws: a failure with `code`, which names the setting.
     package func check(
-        _ growth: Int, adopting adopted: Int = 0, isNew: Bool = false, for principal: Principal,
-        else code: ErrorCode
+        _ growth: Int, adopting adopted: Int = 0, isNew: Bool = false, mayOverdraw: Bool = false,
+        for principal: Principal, else code: ErrorCode
     ) throws(Failure) {
         let (limit, own, all) = snapshot(of: principal)
         let (ownLimit, allLimit) = (limit.bytes(of: principal), limit.bytes)
+        let factor = mayOverdraw ? 2 : 1
         let reason: String
-        if all + growth > usable(allLimit, isNew: isNew) {
+        if all + growth > factor * usable(allLimit, isNew: isNew) {
             reason = describe(all, of: nil, limit: allLimit)
-        } else if own + adopted + growth > usable(ownLimit, isNew: isNew) {
+        } else if own + adopted + growth > factor * usable(ownLimit, isNew: isNew) {
             reason = describe(own, of: principal, limit: ownLimit)
         } else {
             return

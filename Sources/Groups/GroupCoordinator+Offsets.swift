@@ -134,7 +134,8 @@ extension GroupCoordinator {
 
     /// Notes that the group has read nothing of these, unless it has committed something there.
     ///
-    /// If that does not fit the limit, members begin where their own configuration says, as in Kafka.
+    /// Members could skip records without these offsets, so they may overdraw the limit. They can't be exempt from it, because
+    /// one new topic adds them to any number of groups.
     mutating func begin(_ partitions: [TopicPartition], of group: String) {
         var starts: [CommittedOffset] = []
         for partition in partitions.sorted() where offsets[group]?[partition] == nil {
@@ -144,7 +145,8 @@ extension GroupCoordinator {
                     partition: partition, topicName: topic.name, offset: 0,
                     committedAt: context.wallClock))
         }
-        guard context.allows(starts.reduce(0) { $0 + $1.footprint }, to: group) else { return }
+        let growth = starts.reduce(0) { $0 + $1.footprint }
+        guard context.allows(growth, to: group, mayOverdraw: true) else { return }
         for start in starts { store(start, of: group) }
         charge(group)
     }

@@ -61,8 +61,10 @@ extension StepContext {
     }
 
     /// Whether a group may grow without a request, because topics have.
-    mutating func allows(_ growth: Int, to group: String) -> Bool {
-        (try? accounts.admit(growth, to: group, by: nil, else: .groupMaxSizeReached)) != nil
+    mutating func allows(_ growth: Int, to group: String, mayOverdraw: Bool = false) -> Bool {
+        (try? accounts.admit(
+            growth, to: group, by: nil, mayOverdraw: mayOverdraw, else: .groupMaxSizeReached))
+            != nil
     }
 }
 

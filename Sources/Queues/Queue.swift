@@ -95,10 +95,11 @@ package struct Queue: Sendable {
 
     /// How much of a partition is read at a time, so that all of them together keep some tens of megabytes at most.
     ///
-    /// Reads shrink as the owner's quota fills, so that caches make way and the group still makes progress.
+    /// Reads shrink as the owner's quota fills, so that caches make way and the group still makes progress. The
+    /// threshold is well above one principal's default part, so that one principal does not slow down the others.
     private func readBytes(_ limits: QueueLimits) -> Int {
         let usual = min(256 << 10, (8 << 20) / max(1, partitions.count))
-        return max(1 << 10, limits.isOverQuota ? 0 : limits.fill >= 0.5 ? usual / 16 : usual)
+        return max(1 << 10, limits.isOverQuota ? 0 : limits.fill >= 0.8 ? usual / 16 : usual)
     }
 
     // MARK: Changes

@@ -319,6 +319,8 @@ package struct QueueCoordinator: Sendable {
     }
 
     /// The groups of a topic that has got these partitions take all their records, wherever they began in the others.
+    ///
+    /// A group could skip records otherwise, so this may overdraw the limit.
     package mutating func begin(_ new: [TopicPartition]) {
         for group in queues.keys.sorted()
         where queues[group]?.partitions.keys.contains(where: { $0.topic == new.first?.topic })
@@ -326,7 +328,9 @@ package struct QueueCoordinator: Sendable {
         {
             let growth = new.count * Queue.unitBytes
             guard
-                (try? accounts.admit(growth, to: group, by: nil, else: .groupMaxSizeReached)) != nil
+                (try? accounts.admit(
+                    growth, to: group, by: nil, mayOverdraw: true, else: .groupMaxSizeReached))
+                    != nil
             else { continue }
             change(group) { queue in
                 for id in new { queue.begin(id, at: 0) }

@@ -29,11 +29,17 @@ package struct ActiveProducers: Sendable {
 
     /// Refuses so many producers that the partition does not know, if they do not fit.
     ///
+    /// - Parameter areTransactional: a marker clears a producer's batches, so after a failover established transactional
+    ///   producers look new. They may overdraw the limit, which leaves room for all those of a failed broker.
     /// - Throws: `NOT_ENOUGH_REPLICAS`, which every client retries in the order of its batches. librdkafka does not retry
     ///   `THROTTLING_QUOTA_EXCEEDED`.
-    package func check(new count: Int, of principal: Principal) throws(Failure) {
+    package func check(new count: Int, areTransactional: Bool = false, of principal: Principal)
+        throws(Failure)
+    {
         guard count > 0 else { return }
-        try quota.check(count * Self.footprint, for: principal.asOwner, else: .notEnoughReplicas)
+        try quota.check(
+            count * Self.footprint, mayOverdraw: areTransactional, for: principal.asOwner,
+            else: .notEnoughReplicas)
     }
 
     package mutating func wrote(_ id: Int64, as principal: Principal, now: MonotonicTime) {

@@ -27,6 +27,8 @@ package struct TransactionCoordinator: Sendable {
     /// Participants are charged apart from the ids, so that idle ids never block a transaction.
     private var participantAccounts: StateAccounts
     private var waiting: [String: [Waiting]] = [:]
+    /// When each principal's ids were last searched for idle ones, if that was within `evictionInterval`.
+    private var lastEvictions: [Principal: MonotonicTime] = [:]
     private var deadlines = Deadlines<Due>()
     private var output = TransactionOutput()
     private var time = Moment(now: .zero, wallClock: 0)
@@ -35,6 +37,10 @@ package struct TransactionCoordinator: Sendable {
     static let maxParticipants = 50_000
     /// How long requests wait for a transaction that is ending.
     static let patience = Duration.seconds(5)
+    /// How long an id must have been unused to expire early: far longer than a client retries a commit.
+    private static let minIdleTime = Duration.seconds(86_400)
+    private static let evictionInterval = Duration.seconds(60)
+    private static let maxEvictions = 1_000
 
     /// - Parameters:
     ///   - quota: limits the transactional ids.
@@ -193,6 +199,7 @@ package struct TransactionCoordinator: Sendable {
         }
         let spare = ProducerEpoch(id: spareID, epoch: 0)
         guard var transaction = transactions[id] else {
+            evictIdleIDs(of: caller?.asOwner ?? .anonymous)
             try accounts.admit(Self.footprint(ofID: id), to: id, by: caller, else: .policyViolation)
             var first = Transaction(producer: spare, timeout: timeout)
             first.previous = resuming.map { .init(producer: $0, end: .unused, isRenewed: true) }
@@ -396,10 +403,32 @@ package struct TransactionCoordinator: Sendable {
         case .ending:
             break
         case .empty, .ended:
-            transactions[id] = nil
-            charge(id)
-            output.records.append(Transaction.record(nil, of: id))
+            expire(id)
         }
+    }
+
+    private mutating func expire(_ id: String) {
+        transactions[id] = nil
+        deadlines.cancel(.timeout(id))
+        charge(id)
+        output.records.append(Transaction.record(nil, of: id))
+    }
+
+    /// Expires a principal's oldest idle ids if its quota is nearly full, for clients that use each id once (X5).
+    ///
+    /// It begins before the quota is full, because other coordinators share the quota and may have no idle ids.
+    private mutating func evictIdleIDs(of owner: Principal) {
+        guard accounts.fill(for: owner) >= 0.8 else { return }
+        lastEvictions = lastEvictions.filter { [time] in time.now - $1 < Self.evictionInterval }
+        guard lastEvictions[owner] == nil else { return }
+        lastEvictions[owner] = time.now
+        let cutoff = time.wallClock - Self.minIdleTime.milliseconds
+        let idle = transactions.compactMap { id, transaction in
+            !transaction.isUnfinished && transaction.changedAt <= cutoff
+                && accounts.owner(of: id) == owner
+                ? (transaction.changedAt, id) : nil
+        }
+        for (_, id) in idle.sorted(by: <).prefix(Self.maxEvictions) { expire(id) }
     }
 
     private mutating func dismissWaiting(for id: String) {

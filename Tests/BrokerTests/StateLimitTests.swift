@@ -3,9 +3,13 @@ import Coordination
 import Essentials
 import Groups
 import Logging
+import Metadata
 import NIOCore
 import Protocol
 import Records
+import Replication
+import Storage
+import Synchronization
 import Telemetry
 import Testing
 import Transactions
@@ -38,6 +42,82 @@ struct StateLimitTests {
             _ = try await cluster.produce(["without a producer id"], to: "t", at: 1)
             #expect(try cluster.manager(1).environment.limits.problems.count == 1)
         }
+    }
+
+    @Test func idleProducersAreEvictedButNotDuringOrSoonAfterAnOutage() async throws {
+        try await ReplicaCluster.run(
+            brokers: [1],
+            configure: { $0.node.producerStateMaxBytes = 12 * ActiveProducers.footprint }
+        ) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            for id in 0..<Int64(12) { _ = try await cluster.produce(batch(of: id), to: "t", at: 1) }
+            let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
+            // One turn of the event loop, so that no timer with the real time comes between.
+            let counts = try await replica.eventLoop.submit { () -> [Int] in
+                var now = replica.shard.now
+                func known(afterMinutes minutes: Int) -> Int {
+                    for _ in 0..<minutes {
+                        now = now + .seconds(60)
+                        replica.expireProducers(now: now)
+                    }
+                    return replica.countedProducers
+                }
+                var counts = [known(afterMinutes: 10)]
+                replica.environment.limits.knownProducers.wrappingAdd(100, ordering: .relaxed)
+                let available = replica.assignment
+                replica.assignment?.leader = nil
+                counts.append(known(afterMinutes: 10))
+                replica.assignment = available
+                replica.assignment?.isr = []
+                counts.append(known(afterMinutes: 10))
+                replica.assignment = available
+                return counts + [known(afterMinutes: 5), known(afterMinutes: 3)]
+            }.get()
+            #expect(counts == [12, 12, 12, 12, 0])
+            _ = try await cluster.produce(batch(of: 12), to: "t", at: 1)
+        }
+    }
+
+    /// T2.
+    @Test func aProducerWithOnlyAMarkerDoesNotOvertakeItsRefusedBatch() async throws {
+        try await ReplicaCluster.run(brokers: [1]) { cluster in
+            _ = try cluster.createTopic("t", replicas: [1])
+            _ = try await cluster.produce(["before"], to: "t", at: 1)
+            let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
+            let first = batch(of: 7)
+            let second = try RecordBatches.headers(of: batch(of: 7, sequence: 1))
+            let refusal = await #expect(throws: Failure.self) {
+                try await replica.eventLoop.submit {
+                    let (log, leader) = try replica.writable(.all)
+                    _ = try log.appendMarker(
+                        TransactionMarker(.abort, coordinatorEpoch: 0), producerID: 7,
+                        producerEpoch: 0, timestamp: 1, leaderEpoch: leader.leaderEpoch)
+                    let (end, now) = (log.logEndOffset, replica.shard.now)
+                    replica.withLeader { $0.appended(to: end, now: now) }
+                    replica.refused(
+                        first, of: .anonymous, with: Failure(.notEnoughReplicas, "full"))
+                    try replica.checkOrder(of: second, by: .anonymous)
+                }.get()
+            }
+            #expect(refusal?.code == .notEnoughReplicas)
+        }
+    }
+
+    /// T2.
+    @Test func aFloodOfRefusalsLetsNoBatchOvertake() throws {
+        func header(_ producer: Int, _ sequence: Int32) throws -> RecordBatchHeader {
+            try RecordBatchHeader(batch(of: Int64(producer), sequence: sequence), at: 0)
+        }
+        let (alice, last) = (Principal(name: "alice"), RefusedBatches.maxCount)
+        let (first, second) = (try header(last, 0), try header(last, 1))
+        var refused = RefusedBatches()
+        for id in 0...last { refused.add(try header(id, 0), of: .anonymous, now: .zero) }
+        #expect(refused.isOvertaking(second, of: .anonymous, now: .zero))
+        #expect(!refused.isOvertaking(first, of: .anonymous, now: .zero))
+        #expect(!refused.isOvertaking(second, of: .anonymous, now: .zero + .seconds(10)))
+        #expect(!refused.isOvertaking(second, of: alice, now: .zero))
+        refused.add(first, of: alice, now: .zero)
+        #expect(refused.isOvertaking(second, of: alice, now: .zero))
     }
 
     @Test func newGroupsAreRefusedAlsoAfterARestart() async throws {

@@ -182,10 +182,21 @@ struct GroupLimitTests {
         #expect(try groups.news("m1")?.partitions == [0, 1])
         groups.changeTopics { $0.all[0].partitionCount = 1_000 }
         groups.wait(.seconds(30))
-        #expect(try groups.news("m1") == nil && quota.usedBytes < 100_000)
+        #expect(try groups.news("m1") == nil && quota.usedBytes < 200_000)
         quota.update(.init(bytes: 10_000_000))
         groups.wait(.seconds(30))
         #expect(try groups.news("m1")?.partitions.count == 1_000)
+    }
+
+    @Test func aGroupAtItsLimitStartsNewPartitionsAtZero() throws {
+        let quota = quota(100_000)
+        var groups = TestGroups(partitions: 1, quota: quota)
+        groups.join("m1")
+        quota.update(.init(bytes: quota.usedBytes))
+        groups.changeTopics { $0.all[0].partitionCount = 3 }
+        #expect(groups.committed == [1: 0, 2: 0])
+        groups.changeTopics { $0.all[0].partitionCount = 1_000 }
+        #expect(quota.usedBytes <= 2 * quota.limit.bytes)
     }
 
     @Test func offsetsOfOpenTransactionsHaveALimitOfTheirOwn() throws {

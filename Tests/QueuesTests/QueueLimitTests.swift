@@ -40,6 +40,29 @@ struct QueueLimitTests {
         #expect(coordinator.queues.isEmpty && quota.usedBytes == 0)
     }
 
+    @Test func aPrincipalAtItsLimitDoesNotShrinkTheReadsOfOthers() {
+        quota.add(100_000, to: Principal(name: "mallory"))
+        var coordinator = QueueCoordinator(quota: quota)
+        let time = Moment(now: .zero, wallClock: 0)
+        var request = Acquisition(worker: "w", partitions: [TestQueue.partition])
+        request.maxWait = .seconds(1)
+        coordinator.acquire(request, in: "q", by: Principal(name: "alice"), CallNumber(1), at: time)
+        #expect(coordinator.settle(at: time).reads.map(\.maxBytes) == [256 << 10])
+    }
+
+    @Test func aGroupAtItsLimitStartsNewPartitionsAtZero() throws {
+        var queue = try TestQueue(quota: quota)
+        _ = queue.acquire("w")
+        quota.update(.init(bytes: quota.usedBytes))
+        let new = (1..<1_000).map {
+            TopicPartition(topic: TestQueue.partition.topic, partition: $0)
+        }
+        queue.step { coordinator, _ in coordinator.begin([new[0]]) }
+        #expect(queue.coordinator.queues["q"]?.partitions[new[0]] != nil)
+        queue.step { coordinator, _ in coordinator.begin(Array(new.dropFirst())) }
+        #expect(quota.usedBytes <= 2 * quota.limit.bytes)
+    }
+
     @Test func aGroupOverTheLimitHoldsFewRecordsAndStillDeliversAll() throws {
         var queue = try TestQueue(quota: quota)
         queue.readSize = 10

@@ -26,7 +26,7 @@ struct TransactionLimitTests {
     private let open = makeQuota(20_000)
     private var coordinator: TransactionCoordinator
     private var log: [StoredRecord] = []
-    private let time = Moment(now: .zero, wallClock: 1_000)
+    private var time = Moment(now: .zero, wallClock: 1_000)
 
     init() {
         coordinator = TransactionCoordinator(quota: ids, transactionQuota: open)
@@ -78,6 +78,33 @@ struct TransactionLimitTests {
 
         _ = coordinator.tick(at: Moment(now: .zero + .seconds(8 * 86_400), wallClock: 1_000))
         #expect(ids.usedBytes == 0)
+    }
+
+    @Test mutating func idsThatWereIdleForADayMakeRoomForTheirOwner() throws {
+        try initialize("alice's", by: alice)
+        let producer = try initialize("open", by: mallory)
+        try perform(.add(partitions(1), by: producer), for: "open", by: mallory)
+        let flood = code { for number in 0..<100 { try initialize("t\(number)", by: mallory) } }
+        time = Moment(now: .zero + .seconds(80_000), wallClock: 80_001_000)
+        try initialize("t0", by: mallory)
+        let early = code { try initialize("new", by: mallory) }
+        #expect(flood == .policyViolation && early == .policyViolation)
+
+        time = Moment(now: .zero + .seconds(86_400), wallClock: 86_401_000)
+        try initialize("new", by: mallory)
+        #expect(coordinator.transactions.keys.sorted() == ["alice's", "new", "open", "t0"])
+        var next = TransactionCoordinator()
+        for record in log { try next.replay(record) }
+        #expect(next.transactions == coordinator.transactions)
+    }
+
+    @Test func transactionalProducersFitBesideThoseOfAFailedBroker() throws {
+        var producers = ActiveProducers(makeQuota(20 * ActiveProducers.footprint))
+        for id in 0..<Int64(15) { producers.wrote(id, as: alice, now: .zero) }
+        #expect(code { try producers.check(new: 1, of: alice) } == .notEnoughReplicas)
+        try producers.check(new: 5, areTransactional: true, of: alice)
+        let flood = code { try producers.check(new: 6, areTransactional: true, of: alice) }
+        #expect(flood == .notEnoughReplicas)
     }
 
     @Test mutating func participantsThatDoNotFitAreRefusedWithARetriableError() throws {

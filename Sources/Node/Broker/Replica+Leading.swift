@@ -70,7 +70,7 @@ extension Replica {
                 return
             }
         } catch {
-            refused(batches, with: error)
+            refused(batches, of: terms.principal, with: error)
             completion(.failure(error))
             return
         }
@@ -95,7 +95,7 @@ extension Replica {
                         try result.get(), to: try writable(acks), at: wallClock, acks: acks,
                         timeout: timeout, terms: terms, completion: bound.value)
                 } catch {
-                    refused(batches, with: error)
+                    refused(batches, of: terms.principal, with: error)
                     bound.value(.failure(error))
                 }
             }
@@ -124,8 +124,8 @@ extension Replica {
     ) throws(Failure) {
         let (batches, headers) = try meet(
             terms, checked.batches, checked.headers, in: target.log, of: target.leader)
-        try checkOrder(of: headers, in: target.log)
-        try checkNewProducers(in: headers, of: terms.principal, in: target.log)
+        try checkOrder(of: headers, by: terms.principal)
+        try checkNewProducers(in: headers, of: terms.principal)
         let write = try append(
             batches, headers, to: target.log, of: target.leader, at: wallClock,
             timeout: timeout, terms: terms, completion: completion)

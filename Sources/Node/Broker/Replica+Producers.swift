@@ -48,42 +48,44 @@ struct ProducerExpiry {
 }
 
 extension Replica {
+    /// Whether the log knows a batch of the producer; a marker alone says nothing about its sequence.
+    private func hasBatches(of producerID: Int64) -> Bool {
+        log?.producerStates.producers[producerID]?.batches.isEmpty == false
+    }
+
     /// Records that a client's batches were refused; see `RefusedBatches`.
-    func refused(_ batches: ByteBuffer, with failure: Failure) {
+    func refused(_ batches: ByteBuffer, of principal: Principal, with failure: Failure) {
         guard failure.code?.isRetriable == true,
             let header = try? RecordBatchHeader(batches, at: batches.readerIndex),
-            header.producerID >= 0, log?.producerStates.producers[header.producerID] == nil
+            header.producerID >= 0, !hasBatches(of: header.producerID)
         else { return }
-        refusedBatches.add(header, now: shard.now)
+        refusedBatches.add(header, of: principal, now: shard.now)
     }
 
     /// Refuses a batch of an unknown producer that would overtake a refused one.
-    func checkOrder(of headers: [RecordBatchHeader], in log: Log) throws(Failure) {
-        guard let header = headers.first, refusedBatches.isOvertaking(header, now: shard.now),
-            log.producerStates.producers[header.producerID] == nil
+    func checkOrder(of headers: [RecordBatchHeader], by principal: Principal) throws(Failure) {
+        guard let header = headers.first,
+            refusedBatches.isOvertaking(header, of: principal, now: shard.now),
+            !hasBatches(of: header.producerID)
         else { return }
         // Every client retries this error, in the order of its batches.
         throw Failure(
             .notEnoughReplicas,
-            "nothing was written to \(name): an earlier batch of producer \(header.producerID) was refused a moment"
-                + " ago; retry that one first")
+            "nothing was written to \(name): an earlier batch of producer \(header.producerID) may have been refused"
+                + " a moment ago; retry that one first")
     }
 
     /// Refuses producer ids that are new to the partition, if the principal has too many active ones (X5).
-    func checkNewProducers(
-        in headers: [RecordBatchHeader], of principal: Principal, in log: Log
-    ) throws(Failure) {
+    func checkNewProducers(in headers: [RecordBatchHeader], of principal: Principal) throws(Failure)
+    {
         var new: Set<Int64> = []
         for header in headers where header.producerID >= 0 {
             let id = header.producerID
             // A marker alone does not make an id known, or transactions could bring in any number.
-            if !activeProducers.contains(id),
-                log.producerStates.producers[id]?.batches.isEmpty != false
-            {
-                new.insert(id)
-            }
+            if !activeProducers.contains(id), !hasBatches(of: id) { new.insert(id) }
         }
-        try activeProducers.check(new: new.count, of: principal)
+        try activeProducers.check(
+            new: new.count, areTransactional: headers.allSatisfy(\.isTransactional), of: principal)
     }
 
     func chargeProducers(in headers: [RecordBatchHeader], to principal: Principal) {
@@ -100,10 +102,18 @@ extension Replica {
         countedProducers = count
     }
 
+    /// Whether the metadata allow writes with `acks=all`.
+    private var isAvailable: Bool {
+        guard let assignment, assignment.leader != nil else { return false }
+        return assignment.isr.count >= min(settings.minInSyncReplicas, assignment.replicas.count)
+    }
+
     /// Frees the quota of idle producers, and forgets them while the broker knows too many; also on followers.
+    ///
+    /// A producer that retries during an outage appends nothing but is not idle, so the idle period restarts after one.
     private func evictProducers(now: MonotonicTime) {
         countProducers()
-        guard countedProducers > 0 || !activeProducers.isEmpty else {
+        guard isAvailable, countedProducers > 0 || !activeProducers.isEmpty else {
             producerEviction = nil
             return
         }

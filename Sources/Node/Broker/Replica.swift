@@ -74,7 +74,7 @@ final class Replica: @unchecked Sendable {
     var producerExpiry: ProducerExpiry?
     var refusedBatches = RefusedBatches()
     var activeProducers: ActiveProducers
-    /// When idle producers are next evicted; `nil` while there are no producers.
+    /// When idle producers are next evicted; `nil` while there are no producers, and during an outage.
     var producerEviction: ProducerExpiry?
     /// What this replica has added to `StateLimits.knownProducers`.
     var countedProducers = 0
@@ -266,6 +266,8 @@ final class Replica: @unchecked Sendable {
         self.settings = settings
         let old = assignment
         assignment = newAssignment
+        // Producers may have been retrying at a leader that was gone.
+        if old?.leader != newAssignment.leader { producerEviction = nil }
         switch phase {
         case .open(let opened, let role):
             settings.apply(to: &opened.log.config)

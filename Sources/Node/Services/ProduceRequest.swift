@@ -42,7 +42,7 @@ struct ProduceRequest: PartitionRequest {
                 replica.enlist(producer, of: id, adds: terms.addsPartition, by: transactions) {
                     refusal in
                     guard let refusal else { return append(to: replica, call) }
-                    replica.refused(batches, with: refusal)
+                    replica.refused(batches, of: call.caller.principal, with: refusal)
                     call.fail(refusal)
                 }
             }
