@@ -1,3 +1,4 @@
+internal import Access
 package import Essentials
 internal import HashTreeCollections
 internal import Metadata
@@ -46,8 +47,10 @@ package struct FeatureDescription: Equatable, Sendable {
 
 extension ControllerState {
     /// Raises feature levels, once every node that must read the new records can (KIP-584).
+    ///
+    /// - Parameter saltKey: random bytes, which become `AccessImage.saltKey` with the level that can store them.
     package func updateFeatures(
-        _ updates: [FeatureUpdate], heard: HeardLevels
+        _ updates: [FeatureUpdate], heard: HeardLevels, saltKey: [UInt8]? = nil
     ) throws(Failure) -> ControllerResult<[FeatureDescription]> {
         guard Set(updates.map(\.name)).count == updates.count else {
             throw Failure(.invalidRequest, "a feature is listed twice; list it once")
@@ -58,6 +61,10 @@ extension ControllerState {
             if level != image.features[update.name] {
                 draft.append(.featureLevel(name: update.name, level: level))
             }
+        }
+        let needed = MetadataFeatures.bytewisePrincipals
+        if let saltKey, image.featureLevel < needed, draft.image.featureLevel >= needed {
+            draft.append(.access(.saltKey(saltKey)))
         }
         return draft.result(Self.describe(draft.image, nodeLevels(heard)))
     }

@@ -35,6 +35,7 @@ package struct PrincipalMapping: Sendable {
 
     /// The user by the first rule that matches the whole subject; `nil` if none does.
     package func user(of subject: String) -> Principal? {
+        guard subject.isCheapToCompare else { return nil }
         for rule in rules {
             // As in Java, `(?i)k` must not match the Kelvin sign (X9).
             if rule.pattern.contains(#/\(\?[a-z]*i/#), subject.unicodeScalars.contains("\u{212a}") {

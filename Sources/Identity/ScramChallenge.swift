@@ -93,6 +93,11 @@ extension ScramCredential {
             serverKey: digest.hmac("Server Key", key: saltedPassword))
     }
 
+    /// Derives a key for `madeUp` from the cluster secret; slow, because anybody can test guesses against a made-up salt.
+    package static func saltKey(fromSecret secret: String) -> [UInt8] {
+        Digest.sha256.stretch(secret, salt: Array("millrace salt key".utf8), iterations: 100_000)
+    }
+
     /// A credential that no password fits, with the shape of one of the real ones in `image`.
     ///
     /// Its salt and iteration count are the same on all nodes and after a restart, and can't be computed without the key.

@@ -24,6 +24,8 @@ package struct SignInBudget: Sendable {
     }
 
     private static let credit = Duration.seconds(10)
+    /// The most that one failure takes from a budget.
+    private static let maxCharge = Duration.seconds(1)
     private static let maxPayers = 10_000
     private static let maxWaiters = 256
     private static let maxWaitersOfHost = 64
@@ -57,12 +59,12 @@ package struct SignInBudget: Sendable {
         let payer = Payer.host(caller.host)
         let hasFailed = usedUntil[payer].map { now - $0 < Self.credit } ?? false
         let wait = max(debt(of: payer, now: now), debt(of: .everybody, now: now))
-        try admit(caller, to: payer, after: hasFailed ? wait : .zero, now: now)
+        try admit(caller, to: payer, after: hasFailed ? wait : .zero - Self.credit, now: now)
     }
 
-    /// How long it takes until the payer is within its credit again.
+    /// How long it takes until the payer is within its credit again; negative by the credit that it has left.
     private func debt(of payer: Payer, now: MonotonicTime) -> Duration {
-        max(.zero, (usedUntil[payer] ?? now) - now - Self.credit)
+        (usedUntil[payer] ?? now) - now - Self.credit
     }
 
     private mutating func admit(
@@ -71,8 +73,9 @@ package struct SignInBudget: Sendable {
         waiters.removeAll { now - $0.due > Self.grace }
         let index = waiters.firstIndex { $0.connection == caller.connection && $0.payer == payer }
         let ahead = waiters[..<(index ?? waiters.count)].count { $0.payer == payer }
-        let isTurn = ahead == 0 && debt == .zero
-        let delay = min(debt, .seconds(1)) + Self.spacing * ahead + .milliseconds(1)
+        // An attempt whose failure would cause no debt delays nobody. If it queued, steady arrivals would keep the queue full.
+        let isTurn = debt + (ahead == 0 ? .zero : Self.maxCharge) <= .zero
+        let delay = min(max(debt, .zero), .seconds(1)) + Self.spacing * ahead + .milliseconds(1)
         var failure = Failure(
             status: .resourceExhausted, code: .throttlingQuotaExceeded,
             "too many authentication attempts from this address have failed; check the password or token, and "
@@ -103,7 +106,7 @@ package struct SignInBudget: Sendable {
         after time: Duration, host: String, now: MonotonicTime
     ) {
         // A check that took longer was interrupted, which is not the client's doing.
-        let time = min(time, .milliseconds(20))
+        let time = min(time, Self.maxCharge / 50)
         charge(time * 10, to: .everybody, now: now)
         charge(time * 50, to: .host(host), now: now)
     }

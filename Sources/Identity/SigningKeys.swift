@@ -76,10 +76,28 @@ struct JSONObject {
 extension JSONObject {
     /// Fails also for an object with two fields of the same name, or of canonically equivalent names, which would be merged.
     init?(_ bytes: [UInt8]) {
-        guard let object = try? Google_Protobuf_Struct(jsonUTF8Bytes: bytes),
+        guard Self.unescaped(bytes).isCheapToCompare,
+            let object = try? Google_Protobuf_Struct(jsonUTF8Bytes: bytes),
             object.fields.count == Self.fieldCount(of: bytes)
         else { return nil }
         fields = object.fields
+    }
+
+    /// The text with each `\u` escape replaced by what it stands for.
+    private static func unescaped(_ bytes: [UInt8]) -> String {
+        var rest = Array(String(decoding: bytes, as: UTF8.self).utf16)[...]
+        var units: [UInt16] = []
+        while let unit = rest.popFirst() {
+            if unit == UInt8(ascii: "\\"), rest.popFirst() == UInt16(UInt8(ascii: "u")),
+                let value = UInt16(String(decoding: rest.prefix(4), as: UTF16.self), radix: 16)
+            {
+                units.append(value)
+                rest = rest.dropFirst(4)
+            } else {
+                units.append(unit)
+            }
+        }
+        return String(decoding: units, as: UTF16.self)
     }
 
     /// Counts the colons of a valid JSON object that are outside strings and nested objects.

@@ -31,7 +31,9 @@ package struct KafkaRequestHeader: Sendable, Equatable {
         if length == -1 { return }
         guard length >= 0 else { throw .malformedNumber }
         guard let name = frame.readString(length: Int(length)) else { throw .truncated }
-        clientID = name
+        // Kafka accepts any client id, and quotas hash it for each request.
+        clientID =
+            name.isCheapToCompare ? name : String(decoding: name.utf8.prefix(128), as: UTF8.self)
     }
 }
 

@@ -15,6 +15,13 @@ package protocol Door: Sendable {
     /// They get all that has been received, from the first byte. Called on the channel's event loop; the
     /// connection is closed if this throws.
     func admit(_ connection: PortConnection) throws -> Admission
+
+    /// Reports a connection that is closed because neither this door nor another has recognized it.
+    func reportUnrecognized(_ connection: PortConnection)
+}
+
+extension Door {
+    package func reportUnrecognized(_ connection: PortConnection) {}
 }
 
 /// What has become of a connection that a door was given.

@@ -103,6 +103,7 @@ final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
         logger.debug(
             "refused a connection that speaks \(refusal.clientProtocol)",
             metadata: ["peer": "\(connection.caller.address)"])
+        for door in reception.doors { door.reportUnrecognized(connection) }
         guard let answer = refusal.answer else {
             context.close(promise: nil)
             return

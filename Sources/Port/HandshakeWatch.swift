@@ -97,6 +97,13 @@ package struct HandshakeFailure: Error, CustomStringConvertible {
             ?? "the TLS handshake has failed: \(text)"
     }
 
+    static let plaintext = HandshakeFailure(
+        reason:
+            "it does not use TLS, which this listener requires; check its security.protocol, or a node's "
+            + "listener.security.protocol.map")
+
+    private init(reason: String) { description = reason }
+
     fileprivate init(wrongHost host: String) {
         description =
             "its certificate is for another name or address than \(host); connect to one that the certificate has, "

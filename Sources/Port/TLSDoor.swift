@@ -9,7 +9,7 @@ package struct TLSDoor: Door {
 
     /// - Parameters:
     ///   - identify: tells who the client with a verified certificate is, by its subject.
-    ///   - onFailure: is told of each handshake that fails.
+    ///   - onFailure: is told of each handshake that fails, and of each client that does not use TLS.
     package init(
         _ context: TLSContext, identify: @escaping @Sendable (Caller, String) -> Caller,
         onFailure: @escaping @Sendable (Caller, HandshakeFailure) -> Void
@@ -20,6 +20,10 @@ package struct TLSDoor: Door {
     }
 
     package func recognizes(_ start: ByteBufferView) -> Recognition { .clientHello(start) }
+
+    package func reportUnrecognized(_ connection: PortConnection) {
+        onFailure(connection.caller, .plaintext)
+    }
 
     package func admit(_ connection: PortConnection) throws -> Admission {
         try context.secure(connection.channel) { handshake in

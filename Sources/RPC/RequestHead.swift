@@ -31,9 +31,15 @@ struct RequestHead {
     var trace: TraceContext?
     var authorization: String?
     var clientID: String?
+    /// Whether all values pass `String.isCheapToCompare`.
+    var isCheapToCompare = true
 
     init(_ headers: HTTP2Headers, routes: RouteTable) {
         headers.forEach { name, value in
+            if value.count > 256, !String(decoding: value, as: UTF8.self).isCheapToCompare {
+                isCheapToCompare = false
+                return
+            }
             // By length first: most names are told apart by it alone.
             switch name.count {
             case 5 where Name.path.matches(name):

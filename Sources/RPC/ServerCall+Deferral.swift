@@ -3,7 +3,7 @@ internal import NIOCore
 
 /// Holds a call whose authentication is queued behind failed attempts from the same address (X10).
 extension ServerCall {
-    /// What arrives of the request meanwhile; it is not parsed, and its flow-control window is not returned.
+    /// What arrives of the request meanwhile; it counts against the memory budget, and its flow-control window is not returned.
     final class Deferred {
         /// The response if the call can't be held any longer.
         fileprivate let failure: Failure
@@ -13,15 +13,13 @@ extension ServerCall {
         fileprivate init(_ failure: Failure) { self.failure = failure }
     }
 
-    /// What the deferred calls of one connection may hold; the number of such connections is limited by the queue.
-    private static let maxDeferredBytes = 64 << 10
-    /// What a call counts as without its body.
-    private static let callBytes = 4 << 10
+    /// The most deferred calls of one connection, each of which repeats its attempt until its turn comes.
+    private static let maxDeferredCalls = 16
 
     /// Fails the call, or begins it again later if the failure asks for that.
     func failOrDefer(_ failure: Failure, _ head: RequestHead) {
         guard let delay = failure.retryDelayMilliseconds,
-            connection.deferredBytes + Self.callBytes <= Self.maxDeferredBytes
+            connection.deferredCalls < Self.maxDeferredCalls
         else { return fail(failure) }
         // A call that stays open counts as admitted, so hold none that a user could not make, such as those of nodes.
         let user = caller.known(as: caller.principal, by: .token(end: .max))
@@ -30,7 +28,7 @@ extension ServerCall {
         } catch {
             return fail(error)
         }
-        connection.deferredBytes += Self.callBytes
+        connection.deferredCalls += 1
         deferred = Deferred(failure)
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(delay))) {
             self.endDeferral { self.begin(head) }
@@ -39,21 +37,34 @@ extension ServerCall {
 
     /// Returns whether the bytes are kept; if there is no space for them, the call has failed.
     func keepWhileDeferred(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        guard let deferred else { return false }
-        guard connection.deferredBytes + bytes.count <= Self.maxDeferredBytes else {
+        guard let deferred, !isClosed else { return false }
+        guard deferred.body.count + bytes.count <= connection.limits.connectionWindow,
+            admitBody(bytes.count)
+        else {
             endDeferral { fail(deferred.failure) }
             return false
         }
-        connection.deferredBytes += bytes.count
         deferred.body += bytes
         return true
+    }
+
+    /// Frees what has arrived for a call that has closed, and returns it to the connection's window.
+    func discardDeferredBody() {
+        guard let deferred else { return }
+        connection.received(deferred.body.count)
+        deferred.body = []
     }
 
     /// Runs `next`, which may defer the call again, and then delivers what has arrived.
     private func endDeferral(_ next: () -> Void) {
         guard let held = deferred.take() else { return }
-        connection.deferredBytes -= Self.callBytes + held.body.count
+        connection.deferredCalls -= 1
         if !isClosed { next() }
+        if let deferred {
+            (deferred.body, deferred.isComplete) = (held.body, held.isComplete)
+            return
+        }
+        releaseBody()
         if !held.body.isEmpty { held.body.withUnsafeBytes { received($0) } }
         if held.isComplete { receivedEnd() }
     }

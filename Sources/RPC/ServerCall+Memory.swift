@@ -98,6 +98,7 @@ extension ServerCall {
     func releaseRequest() {
         if held.progress != nil { connection.memory.recordAbandonedRequest() }
         assembler = MessageFraming.Assembler()
+        discardDeferredBody()
         releaseBody(keepingDecoded: 0)
         if held.isWrite { connection.memory.endWrite() }
     }

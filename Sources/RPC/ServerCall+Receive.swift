@@ -30,6 +30,9 @@ extension ServerCall {
                     "the request's header fields are larger than \(limit) bytes"), 431
             )
         }
+        guard head.isCheapToCompare else {
+            return (Failure(.invalidRequest, "\(RequestCost.Refusal.tooManyCombiningMarks)"), 400)
+        }
         if let route, route.isPage {
             guard head.method == .get || head.method == .head else {
                 return (Failure(status: .unimplemented, "\(route.path) is a page: get it"), 405)

@@ -25,8 +25,8 @@ final class ServerConnection: @unchecked Sendable {
     let callers: (any CallerCheck)?
     /// The last `authorization` header that was good, and whom it has proved.
     private var signedIn: (header: String, caller: Caller)?
-    /// What the calls that wait for their turn to authenticate hold.
-    var deferredBytes = 0
+    /// The number of calls that wait for their turn to authenticate.
+    var deferredCalls = 0
     /// When the last of the calls begins that wait for a quota and keep their order.
     var lastHeldStart: NIODeadline?
     var isRevocationCheckScheduled = false

@@ -1,6 +1,8 @@
 import Configuration
 import Essentials
 import Foundation
+import NIOCore
+import RPC
 import Testing
 
 @testable import Node
@@ -65,6 +67,38 @@ import Testing
         #expect(written + dropped == 5_001 && written <= 2 * AuditFile.maxFailuresOfSource + 1)
         #expect(lines.contains { $0["principal"] as? String == "User:bob" })
         #expect(lines.contains { $0["event"] as? String == "change" })
+    }
+
+    @Test func anUnknownOutcomeIsLimitedOnlyForCallersWithoutPermission() async throws {
+        let (file, details) = (try open(), String(repeating: "x", count: 2_000))
+        file.noteAdministrator(caller())
+        for user in ["alice", "mallory"] {
+            for _ in 1...2 * AuditFile.maxFailuresOfSource {
+                file.write(.authorization, .denied, of: caller(user)) { [:] }
+            }
+            let audit = ChangeAudit(
+                file: file, caller: caller(user), operation: "o", failure: ChangeAudit.abandoned)
+            #expect(audit.mayBeChange == (user == "alice"))
+            audit.record("cluster", details)
+        }
+        await file.flush(within: .seconds(60))
+        let whole = try lines().filter { $0["details"] as? String == details }
+        #expect(whole.map { $0["principal"] as? String } == ["User:alice"])
+    }
+
+    @Test func aLargeRefusedRequestIsNotDecoded() async throws {
+        let file = try open()
+        let method = try #require(AuditedMethod.all["Admin/DeleteTopic"])
+        let audit = ChangeAudit(
+            file: file, caller: caller(), operation: "o",
+            failure: Failure(.topicAuthorizationFailed, ""))
+        for padding in [0, 10_000] {
+            let request = #"{"name":"t"}"# + String(repeating: " ", count: padding)
+            method.record(ByteBuffer(string: request), ByteBuffer(), .json, in: audit)
+        }
+        await file.flush(within: .seconds(60))
+        #expect(try lines().map { $0["resource"] as? String } == ["topic:t", nil])
+        #expect(try lines().allSatisfy { $0["outcome"] as? String == "denied" })
     }
 
     @Test func linesWaitWhileTheFileCanNotBeWrittenAndHealthSaysSo() async throws {

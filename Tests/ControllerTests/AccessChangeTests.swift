@@ -80,6 +80,14 @@ import Testing
         #expect(try MetadataImage(snapshot: records, endOffset: 1, epoch: 1).access.saltKey == [1])
     }
 
+    @Test func theUpgradeStoresTheSaltKey() throws {
+        var cluster = TestCluster()
+        try cluster.raiseLevel(to: 6, saltKey: [1])
+        try cluster.raiseLevel(to: MetadataFeatures.bytewisePrincipals, saltKey: [2])
+        try cluster.raiseLevel(to: MetadataFeatures.bytewisePrincipals, saltKey: [3])
+        #expect(cluster.image.access.saltKey == [2])
+    }
+
     @Test func oneBadChangeRefusesAll() throws {
         var cluster = TestCluster()
         try cluster.raiseLevel(to: MetadataFeatures.access)

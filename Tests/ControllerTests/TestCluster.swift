@@ -45,12 +45,13 @@ struct TestCluster {
     var image: MetadataImage { state.image }
 
     /// Sets the level of the metadata's records, with every node known to support it.
-    mutating func raiseLevel(to level: Int32) throws {
+    mutating func raiseLevel(to level: Int32, saltKey: [UInt8]? = nil) throws {
         var heard = HeardLevels(voters: [100: MetadataFeatures.supported])
         for broker in image.brokers.keys { heard.observers[broker] = MetadataFeatures.supported }
         commit(
             try state.updateFeatures(
-                [FeatureUpdate(name: MetadataFeatures.metadataVersion, level: level)], heard: heard)
+                [FeatureUpdate(name: MetadataFeatures.metadataVersion, level: level)], heard: heard,
+                saltKey: saltKey)
         )
     }
 

@@ -158,6 +158,27 @@ import Testing
     }
 }
 
+@Suite struct CostlyInputTests {
+    @Test(arguments: ["\u{301}", #"\u0301"#, #"\ud834\udd65"#, "\u{301}" + #"\u0316"#])
+    func longRunsOfCombiningMarksAreRefusedInJSON(mark: String) {
+        func object(_ unit: String) -> JSONObject? {
+            JSONObject(Array(#"{"\#(String(repeating: unit, count: 200))":1}"#.utf8))
+        }
+        #expect(object(mark) == nil && object("e" + mark) != nil)
+    }
+
+    @Test func aSubjectWithALongRunOfCombiningMarksNamesNoUser() throws {
+        let subject = "CN=e" + String(repeating: "\u{301}", count: 200)
+        #expect(try PrincipalMapping("DEFAULT").user(of: subject) == nil)
+    }
+
+    @Test func theSaltKeyOfASecretIsStretched() {
+        #expect(
+            ScramCredential.saltKey(fromSecret: "secret").base64
+                == "sd4KVYAp3SWZkZbTvILweOpryVwJE1cJD/p0LWp3uc4=")
+    }
+}
+
 @Suite struct PrincipalMappingTests {
     @Test func theFirstRuleThatMatchesMakesTheName() throws {
         let mapping = try PrincipalMapping(#"RULE:^CN=(.*?),OU=(.*?)$/$1\/$2/L, DEFAULT"#)

@@ -76,6 +76,34 @@ import Testing
             guesses <= 21 + 2 * 60 && successes.allSatisfy { $0 >= 20 }, "\(guesses) \(successes)")
     }
 
+    /// A hundred connections authenticate without a pause, so the queue would never be empty.
+    @Test(arguments: [false, true])
+    mutating func theQueueDrainsUnderLoadAfterFailures(ofChecks: Bool) {
+        for _ in 1...21 {
+            budget.guessed(user: root, host: "a", now: .zero)
+            budget.failed(after: .milliseconds(10), host: "a", now: .zero)
+        }
+        var due = [Int](repeating: 0, count: 100)
+        var lastDelay = 0
+        for time in stride(from: 0, to: 4_000, by: 5) {
+            let now = MonotonicTime.zero + .milliseconds(time)
+            for connection in due.indices where due[connection] <= time {
+                do {
+                    if ofChecks {
+                        try budget.admitCheck(of: caller(connection), now: now)
+                    } else {
+                        try budget.admitGuess(at: root, by: caller(connection), now: now)
+                    }
+                    due[connection] = time + 50
+                } catch {
+                    due[connection] = time + Int(error.retryDelayMilliseconds ?? 50)
+                    lastDelay = time
+                }
+            }
+        }
+        #expect((1..<1_500).contains(lastDelay))
+    }
+
     @Test mutating func theQueueIsBoundedAndForgetsClosedConnections() {
         for _ in 1...21 { budget.guessed(user: root, host: "a", now: .zero) }
         var queued = 0

@@ -68,6 +68,14 @@ import Testing
         #expect(try Kafka.Metadata.request(from: frame, version: header.version) == request)
     }
 
+    @Test func aClientIDThatIsCostlyToHashIsShortened() throws {
+        var frame = Kafka.Heartbeat.frame(
+            Kafka.Heartbeat.Request(), version: 0, correlationID: 1,
+            clientID: String(repeating: "\u{301}", count: 1_000)
+        ).joined.body
+        #expect(try KafkaRequestHeader(from: &frame).clientID?.utf8.count == 128)
+    }
+
     @Test func aHeaderThatEndsTooEarlyIsRefused() {
         let frame = Kafka.Heartbeat.frame(
             Kafka.Heartbeat.Request(), version: 0, correlationID: 1, clientID: "abc"

@@ -3,6 +3,7 @@ import Foundation
 import Logging
 import NIOCore
 import NIOEmbedded
+import NIOPosix
 import Synchronization
 import Testing
 
@@ -128,6 +129,26 @@ import Testing
         #expect(
             try handshake(byName, host: "127.0.0.1", with: name).client.contains("another name"))
         #expect(lines.all.withLock { $0 }.count == 2)
+    }
+
+    @Test func aClientWithoutTLSIsReported() async throws {
+        let context = try TLSContext(
+            .server(asksForCertificate: false, requiresCertificate: false), authorities: nil,
+            certificate: name, key: name)
+        let door = TLSDoor(
+            context, identify: { caller, _ in caller },
+            onFailure: { [lines] _, failure in lines.all.withLock { $0.append("\(failure)") } })
+        let group = MultiThreadedEventLoopGroup.singleton
+        let listener = try await Listener.start(
+            host: "127.0.0.1", port: 0, entrance: door, doors: [], group: group,
+            logger: Logger(label: "test"))
+        let channel = try await ClientBootstrap(group: group)
+            .connect(host: "127.0.0.1", port: listener.port).get()
+        try await channel.writeAndFlush(ByteBuffer(string: "PRI * HTTP/2.0\r\n")).get()
+        try await channel.closeFuture.get()
+        await listener.stop(grace: .zero)
+        let reported = lines.all.withLock { $0 }
+        #expect(reported.count == 1 && reported[0].contains("does not use TLS"))
     }
 
     @Test func bothEndsLearnThatTheServerIsNotTrusted() throws {

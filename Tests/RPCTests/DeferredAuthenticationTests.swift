@@ -64,8 +64,12 @@ import Testing
         #expect(try await echo(bytes: 10, as: "wrong", waits: 5) == "SASL_AUTHENTICATION_FAILED")
     }
 
-    @Test func aLargeRequestIsNotKeptWhileItsCallerIsUnknown() async throws {
-        #expect(
-            try await echo(bytes: 200_000, as: "right", waits: .max) == "THROTTLING_QUOTA_EXCEEDED")
+    @Test(arguments: [200_000, 6 << 20]) func aLargeRequestWaitsToo(bytes: Int) async throws {
+        #expect(try await echo(bytes: bytes, as: "right", waits: 40) == "\(bytes)")
+    }
+
+    @Test func aHeaderWithALongRunOfCombiningMarksIsRefused() async throws {
+        let header = "e" + String(repeating: "\u{301}", count: 200)
+        #expect(try await echo(bytes: 10, as: header, waits: 0) == "INVALID_REQUEST")
     }
 }

@@ -203,7 +203,8 @@ final class BrokerParts: @unchecked Sendable {
         }
         router.applyQuotas(security.usage, knowsNodes: configuration.knowsNodes)
         router.watchRevocations(by: security)
-        router.auditChanges(in: security.authorizer.audit.file)
+        router.auditChanges(
+            in: security.authorizer.audit.file, knowsNodes: security.authenticator.knowsNodes)
         router.refuseForeignPages(by: PageOrigins(configuration))
         let routes = KafkaRoutes(
             services,

@@ -1,6 +1,7 @@
 internal import Controller
 internal import Essentials
 internal import HashTreeCollections
+internal import Identity
 internal import Metadata
 
 /// Feature levels.
@@ -22,7 +23,7 @@ extension AdminService {
     ) {
         let heard = quorum.heardLevels
         decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
-            try state.updateFeatures(updates, heard: heard)
+            try state.updateFeatures(updates, heard: heard, saltKey: .random(count: 32))
         }
     }
 }

@@ -112,7 +112,8 @@ final class ControllerParts: @unchecked Sendable {
         MonitoringPages.register(monitor, authorizer: security.authorizer, in: &router)
         router.watchRevocations(by: security)
         router.refuseForeignPages(by: origins)
-        router.auditChanges(in: security.authorizer.audit.file)
+        router.auditChanges(
+            in: security.authorizer.audit.file, knowsNodes: security.authenticator.knowsNodes)
         try quorum.start()
         timers = [
             eventLoop.scheduleRepeatedTask(

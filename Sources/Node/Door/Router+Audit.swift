@@ -7,7 +7,9 @@ internal import SwiftProtobuf
 
 extension Router {
     /// Has the administrative changes among the methods so far written to the audit log, with their outcomes.
-    mutating func auditChanges(in file: AuditFile?) {
+    ///
+    /// - Parameter knowsNodes: if not, a call that says that a node has forwarded it is believed.
+    mutating func auditChanges(in file: AuditFile?, knowsNodes: Bool) {
         guard let file else { return }
         intercept { path, _, handler in
             guard let name = path.removingBytes(ofPrefix: "/millrace.v1."),
@@ -17,7 +19,7 @@ extension Router {
                 let (request, encoding) = (call.request, call.encoding)
                 var audit = ChangeAudit(
                     file: file, caller: call.caller, operation: name,
-                    isForwarded: call.header(BrokerPeers.passedOnHeader) != nil)
+                    isForwarded: call.isPassedOn && (call.caller.isNode || !knowsNodes))
                 call.onOutcome = { outcome in
                     var response = ByteBuffer()
                     switch outcome ?? .failure(ChangeAudit.abandoned) {
@@ -25,7 +27,7 @@ extension Router {
                         for piece in pieces { response.writeImmutableBuffer(piece) }
                     case .failure(let failure): audit.failure = failure
                     }
-                    method.record(request, response, encoding, audit)
+                    method.record(request, response, encoding, in: audit)
                 }
                 handler(call)
             }
@@ -35,8 +37,22 @@ extension Router {
 
 /// What the audit log says of a gRPC or JSON method that changes something.
 struct AuditedMethod: Sendable {
-    /// Takes the request, and the response, which is empty after a failure.
-    fileprivate let record: @Sendable (ByteBuffer, ByteBuffer, PayloadEncoding, ChangeAudit) -> Void
+    /// A larger request that has changed nothing is not decoded: the node may have refused it for its cost (X3).
+    private static let maxRefusedBytes = 4 << 10
+
+    private let decodeAndRecord:
+        @Sendable (ByteBuffer, ByteBuffer, PayloadEncoding, ChangeAudit) -> Void
+
+    /// Writes the lines of one call; `response` is empty after a failure.
+    func record(
+        _ request: ByteBuffer, _ response: ByteBuffer, _ encoding: PayloadEncoding,
+        in audit: ChangeAudit
+    ) {
+        guard request.readableBytes <= Self.maxRefusedBytes || audit.mayBeChange else {
+            return audit.record("")
+        }
+        decodeAndRecord(request, response, encoding, audit)
+    }
 
     /// By `Service/Method`; a test makes sure that no new method is forgotten.
     static let all = topics.merging(cluster) { $1 }.merging(groups) { $1 }
@@ -149,7 +165,7 @@ struct AuditedMethod: Sendable {
 
     /// A request that can't be decoded has changed nothing, and gets no line.
     private init<Request: Message>(_ body: @escaping @Sendable (Request, ChangeAudit) -> Void) {
-        record = { request, _, encoding, audit in
+        decodeAndRecord = { request, _, encoding, audit in
             if let request = try? encoding.decodeRequest(Request.self, from: request) {
                 body(request, audit)
             }
@@ -160,7 +176,7 @@ struct AuditedMethod: Sendable {
     private init<Request: Message, Response: Message>(
         results body: @escaping @Sendable (Request, Response, ChangeAudit) -> Void
     ) {
-        record = { request, response, encoding, audit in
+        decodeAndRecord = { request, response, encoding, audit in
             guard let request = try? encoding.decodeRequest(Request.self, from: request) else {
                 return
             }

@@ -43,6 +43,8 @@ final class AuditFile: Sendable {
         /// The events in this window that were not successful changes.
         var counts: [Source: Int] = [:]
         var total = 0
+        /// Who was permitted an administrative operation, and until when that counts.
+        var administrators: [Principal: MonotonicTime] = [:]
         /// Events without a line since the last `dropped` line.
         var dropped: [Event: Int] = [:]
     }
@@ -51,6 +53,8 @@ final class AuditFile: Sendable {
     static let maxFailuresOfSource = 1_000
     private static let maxFailures = 10_000
     private static let window = Duration.seconds(60)
+    /// Longer than an administrative request stays open.
+    private static let administratorPeriod = Duration.seconds(600)
     private static let maxQueuedBytes = 8 << 20
     private static let keptFiles = 9
     private static let maxWriteTime = Duration.seconds(30)
@@ -92,9 +96,27 @@ final class AuditFile: Sendable {
 
     // MARK: Events
 
+    /// Records that the caller was permitted to create, delete or alter something.
+    func noteAdministrator(_ caller: Caller) {
+        let end = SystemClock.now + Self.administratorPeriod
+        state.withLock { $0.administrators[caller.principal] = end }
+    }
+
+    /// Whether an event may stand for a change, so that its line is neither limited in rate nor shortened.
+    ///
+    /// Anybody can cause `unknown` by disconnecting, so it counts only for callers that were permitted a change.
+    func mayBeChange(_ outcome: Outcome, of caller: Caller) -> Bool {
+        switch outcome {
+        case .success, .partial: true
+        case .unknown:
+            caller.isNode || state.withLock { $0.administrators[caller.principal] != nil }
+        case .failure, .denied, .unenforced: false
+        }
+    }
+
     /// Queues a line; `fields` is not called for an event that is only counted.
     func write(_ event: Event, _ outcome: Outcome, of caller: Caller, fields: () -> Fields) {
-        let isChanged = outcome == .success || outcome == .partial
+        let isChanged = mayBeChange(outcome, of: caller)
         let (source, now) = (
             Source(host: caller.host, principal: caller.principal), SystemClock.now
         )
@@ -160,7 +182,9 @@ final class AuditFile: Sendable {
 
     /// Writes the counts of dropped events, and tries again after an error; called every second.
     func poll() {
+        let now = SystemClock.now
         state.withLock { state in
+            state.administrators = state.administrators.filter { $0.value > now }
             // While the file can't be written the counts add up, and take no space.
             guard !state.dropped.isEmpty, state.error == nil,
                 state.queue.count < Self.maxQueuedBytes

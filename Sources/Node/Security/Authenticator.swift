@@ -27,6 +27,8 @@ final class Authenticator: Sendable {
 
     /// `nil` if no tokens are taken.
     let tokens: (rules: TokenRules, keys: SigningKeySource)?
+    /// Whether nodes are told from clients, by the cluster secret or their certificates.
+    let knowsNodes: Bool
     private let authorizer: Authorizer
     private let protocols: [String: SecurityProtocol]
     private let mapping: PrincipalMapping
@@ -45,10 +47,10 @@ final class Authenticator: Sendable {
         protocols = configuration.securityProtocols
         mapping = try PrincipalMapping(configuration.principalMappingRules ?? "DEFAULT")
         nodePrincipals = configuration.nodePrincipals
-        secretHashes = try (configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []).map {
-            Digest.sha256.hash(Array($0.utf8))
-        }
-        saltKey = secretHashes.first ?? .random(count: 32)
+        let secrets = try configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []
+        secretHashes = secrets.map { Digest.sha256.hash(Array($0.utf8)) }
+        saltKey = secrets.first.map(ScramCredential.saltKey(fromSecret:)) ?? .random(count: 32)
+        knowsNodes = configuration.knowsNodes
         requiresNodeProof = configuration.knowsNodes && configuration.requiresNodeProof
         tokens = try configuration.tokenKeys.map { address in
             (
@@ -78,7 +80,7 @@ final class Authenticator: Sendable {
         guard let user = mapping.user(of: subject) else {
             audit.authenticationFailed(
                 caller, by: "certificate",
-                "ssl.principal.mapping.rules make no user of the subject '\(subject)'",
+                "ssl.principal.mapping.rules make no user of the subject '\(subject.shortened)'",
                 event: "stays anonymous")
             return caller
         }
@@ -89,6 +91,9 @@ final class Authenticator: Sendable {
     ///
     /// - Throws: like all proofs by password or token, a failure with `retryDelayMilliseconds` while the attempt is queued.
     func identify(_ caller: Caller, user: String, password: String) throws(Failure) -> Caller {
+        guard user.isCheapToCompare else {
+            throw audited(Self.wrongPassword(user), of: caller, by: "password", as: user)
+        }
         let (image, principal) = (try users(), Principal(name: user))
         let usual =
             image.credentialShapes.keys.map(\.mechanism).min { $0.rawValue < $1.rawValue }

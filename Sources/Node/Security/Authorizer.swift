@@ -73,6 +73,10 @@ final class Authorizer: Sendable {
             break
         case .operation(let operation, let resource):
             try check(operation, AccessRule.Scope(resource), isNamed: isNamed, of: caller)
+            switch operation {
+            case .create, .delete, .alter, .alterConfigs: audit.file?.noteAdministrator(caller)
+            default: break
+            }
         case .subscription(let pattern):
             try check(pattern: pattern, of: caller)
         }

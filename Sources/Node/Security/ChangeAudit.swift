@@ -8,7 +8,7 @@ struct ChangeAudit {
     let caller: Caller
     /// The method or API, such as `Admin/DeleteTopic` or `kafka/DeleteTopics`.
     let operation: String
-    /// The request says that another node has passed it on, whose audit log names the client.
+    /// Another node has forwarded the request, and its audit log names the client.
     var isForwarded = false
     /// Why the whole request has failed.
     var failure: Failure?
@@ -17,7 +17,7 @@ struct ChangeAudit {
     static let abandoned = Failure(.networkException, "the client has left before the response")
 
     /// - Parameters:
-    ///   - resource: such as `topic:orders`.
+    ///   - resource: such as `topic:orders`; empty if the request was not decoded.
     ///   - details: must hold no secret.
     ///   - errors: of the resource, or of each of its partitions.
     func record(
@@ -25,28 +25,35 @@ struct ChangeAudit {
         errors: [ErrorCode?] = []
     ) {
         let codes = errors.compactMap { $0 } + [failure?.code].compactMap { $0 }
-        let outcome: AuditFile.Outcome =
-            if codes.isEmpty, failure == nil {
-                .success
-            } else if failure == nil, codes.count < errors.count {
-                .partial
-            } else if codes.contains(where: { Failure($0, "").status == .permissionDenied }) {
-                .denied
-            } else if codes.contains(.requestTimedOut) || codes.contains(.networkException) {
-                failure?.isUnprocessed == true ? .failure : .unknown
-            } else {
-                .failure
-            }
-        file.write(.change, outcome, of: caller) {
-            let details = details()
+        file.write(.change, outcome(codes, ofParts: errors.count), of: caller) {
+            let (resource, details) = (resource(), details())
             // Messages of errors are left out: they may repeat a part of the request, and so a secret.
             let names = Set(codes.map(\.name)).sorted().joined(separator: ",")
             return [
-                "operation": operation, "resource": resource(),
+                "operation": operation, "resource": resource.isEmpty ? nil : resource,
                 "details": details.isEmpty ? nil : details,
                 "error": names.isEmpty ? failure?.status.name : names,
                 "forwarded": isForwarded ? "true" : nil,
             ]
+        }
+    }
+
+    /// Whether the request may have changed something, as far as `failure` tells.
+    var mayBeChange: Bool {
+        file.mayBeChange(outcome([failure?.code].compactMap { $0 }, ofParts: 0), of: caller)
+    }
+
+    private func outcome(_ codes: [ErrorCode], ofParts count: Int) -> AuditFile.Outcome {
+        if codes.isEmpty, failure == nil {
+            .success
+        } else if failure == nil, codes.count < count {
+            .partial
+        } else if codes.contains(where: { Failure($0, "").status == .permissionDenied }) {
+            .denied
+        } else if codes.contains(.requestTimedOut) || codes.contains(.networkException) {
+            failure?.isUnprocessed == true ? .failure : .unknown
+        } else {
+            .failure
         }
     }
 

@@ -1,6 +1,7 @@
 internal import Access
 internal import Essentials
 internal import KafkaWire
+internal import NIOCore
 internal import Synchronization
 
 /// An API of Kafka's protocol that makes administrative changes, which `KafkaRoutes` writes to the audit log.
@@ -10,20 +11,41 @@ protocol AuditedAPI: KafkaAPI {
 }
 
 extension KafkaRoutes {
+    /// Returns what writes a request to the audit log, given its response or `nil`; `nil` if it is not audited.
+    static func auditor<API: KafkaAPI>(
+        of request: API.Request, _ call: KafkaCall<API>, as api: (any AuditedAPI.Type)?
+    ) -> (@Sendable ((any Sendable)?) -> Void)? {
+        guard let api, let file = call.exchange.signIn.audit.file else { return nil }
+        let audit = ChangeAudit(file: file, caller: call.caller, operation: "kafka/\(API.self)")
+        return { api.record(erased: request, $0, in: audit) }
+    }
+
     /// The handler, and for an `AuditedAPI` what writes its requests and their outcomes to the audit log.
     static func auditing<API: KafkaAPI>(
         _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
     ) -> @Sendable (API.Request, KafkaCall<API>) -> Void {
         guard let api = API.self as? any AuditedAPI.Type else { return handler }
         return { request, call in
-            if let file = call.exchange.signIn.audit.file {
-                let audit = ChangeAudit(
-                    file: file, caller: call.caller, operation: "kafka/\(API.self)")
-                call.exchange.onOutcome.withLock { hook in
-                    hook = { api.record(erased: request, $0, in: audit) }
+            guard let record = auditor(of: request, call, as: api) else {
+                return handler(request, call)
+            }
+            let (exchange, eventLoop) = (call.exchange, call.eventLoop)
+            exchange.onOutcome.withLock { hook in
+                hook = { response in
+                    // X4: a large request has many lines, also if it ends on the connection's loop.
+                    if eventLoop.inEventLoop {
+                        record(response)
+                    } else {
+                        eventLoop.execute { record(response) }
+                    }
                 }
             }
             handler(request, call)
+            guard !call.isOnConnectionLoop else { return }
+            exchange.eventLoop.execute {
+                // An expected race: the client has disconnected just before the hook was set.
+                if exchange.ending != nil { exchange.onOutcome.withLock { $0.take() }?(nil) }
+            }
         }
     }
 }

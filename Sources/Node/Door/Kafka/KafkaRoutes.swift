@@ -75,10 +75,19 @@ struct KafkaRoutes: Sendable {
         usesConnection: Bool = false,
         _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
     ) {
+        add(
+            api, versions, maxRequestBytes: maxRequestBytes, isPipelined: isPipelined,
+            usesConnection: usesConnection, Self.auditing(handler))
+    }
+
+    private mutating func add<API: KafkaAPI>(
+        _ api: API.Type, _ versions: ClosedRange<Int16>, maxRequestBytes: Int,
+        isPipelined: Bool = false, usesConnection: Bool = false,
+        _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
+    ) {
         invariant(
             versions.clamped(to: api.versions) == versions,
             "\(api) can't be read in all of \(versions)")
-        let handler = Self.auditing(handler)
         routes[api.key] = KafkaRoute(
             name: "\(api)", number: routes[api.key]?.number ?? routes.count + 1, versions: versions,
             maxRequestBytes: maxRequestBytes,
@@ -108,13 +117,18 @@ struct KafkaRoutes: Sendable {
         maxRequestBytes: Int = Router.smallRequest,
         _ body: @escaping @Sendable (API.Request, KafkaContext) async -> API.Response
     ) {
-        serve(api, versions, maxRequestBytes: maxRequestBytes) { request, call in
+        let audited = api as? any AuditedAPI.Type
+        add(api, versions, maxRequestBytes: maxRequestBytes) { request, call in
+            let record = Self.auditor(of: request, call, as: audited)
             let context = KafkaContext(caller: call.caller, version: call.version)
             let task = Task(
                 executorPreference: call.isOnConnectionLoop ? nil : LargeRequestLoop.shared
             ) {
                 guard !Task.isCancelled else { return }
-                call.respond(await body(request, context))
+                let response = await body(request, context)
+                // Only now, since the body may make changes after the client has left; its response is incomplete then.
+                record?(Task.isCancelled ? nil : response)
+                call.respond(response)
             }
             call.whenCancelled { task.cancel() }
         }

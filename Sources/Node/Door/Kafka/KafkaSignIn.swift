@@ -123,7 +123,7 @@ final class KafkaSignIn {
     /// Takes the client's next message, and returns the server's.
     private func step(_ message: String) throws(Failure) -> String {
         guard message.isCheapToCompare else {
-            throw Failure(.saslAuthenticationFailed, "\(RequestCost.Refusal.tooManyCombiningMarks)")
+            throw audited(.saslAuthenticationFailed, "\(RequestCost.Refusal.tooManyCombiningMarks)")
         }
         switch phase {
         case .settled, .failed:
