@@ -242,6 +242,13 @@ import Testing
                 #expect(fetched.topics.first?.partitions.first?.error == .notLeaderOrFollower)
                 #expect(fetched.topics.first?.partitions.first?.currentLeader.leaderID == 2)
                 #expect(fetched.nodeEndpoints.map(\.port) == [port])
+                // A version without addresses names no leader, as in Kafka.
+                let old = try await client.ask(
+                    Kafka.Fetch.self,
+                    .init(topics: [.init(name: "t", partitions: [.init(partition: 0)])]),
+                    version: 12)
+                #expect(old.topics.first?.partitions.first?.error == .notLeaderOrFollower)
+                #expect(old.topics.first?.partitions.first?.currentLeader.leaderID == -1)
             }
         }
     }

@@ -420,7 +420,10 @@ final class KafkaFetch: @unchecked Sendable {
         }
         for part in parts {
             var answer = Response.Topic.Partition(part, isolation: isolation)
-            if case .failure(let failure)? = part.result, let name = try? name(of: part) {
+            // Earlier versions have no field for the leader's address, and kafka-python fails on an unknown leader.
+            if call.version >= 16, case .failure(let failure)? = part.result,
+                let name = try? name(of: part)
+            {
                 let leader = hints.leader(of: name, after: failure.kafkaCode)
                 answer.currentLeader = .init(leaderID: leader.id, leaderEpoch: leader.epoch)
             }
