@@ -61,7 +61,7 @@ import Testing
     }
 
     /// The handler of a large request runs on another event loop than its connection.
-    @Test(arguments: [0, 3 << 19])
+    @Test(arguments: [0, 1_048_500])
     func aJoinThatWaitsForAnotherMemberEndsWithTheGroupsACL(metadataBytes: Int) async throws {
         try await withBroker { cluster, client in
             let join = Kafka.JoinGroup.Request(
