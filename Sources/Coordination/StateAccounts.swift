@@ -25,7 +25,9 @@ package struct StateAccounts: Sendable {
     package func fill(of name: String) -> Double { fill(for: owner(of: name)) }
     package func fill(for principal: Principal) -> Double { quota?.fill(for: principal) ?? 0 }
 
-    /// Lets an entity grow, which makes it the caller's. `charge` must follow in the same step.
+    /// Lets an entity grow, which makes it the caller's.
+    ///
+    /// `charge` must follow in the same step.
     ///
     /// - Parameter caller: `nil` if the coordinator acts by itself, for the owner.
     /// - Throws: a failure with `code` if the growth does not fit.

@@ -25,7 +25,9 @@ struct MemoryLedger {
     let limits: MemoryLimits
     let logger: Logger?
     var now = MonotonicTime.zero
-    /// What has to run once the lock is released. References that may be the last to their object end here, too.
+    /// What has to run once the lock is released.
+    ///
+    /// References that may be the last to their object end here, too.
     var effects: [@Sendable () -> Void] = []
     /// By connection.
     var accounts: [ObjectIdentifier: MemoryAccount] = [:]

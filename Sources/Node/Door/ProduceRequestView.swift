@@ -98,7 +98,9 @@ struct ProduceRequestView: Sendable {
             expectedEnd: expectedEnd.map { Offset($0) }, expectedLastSequence: expectedLastSequence)
     }
 
-    /// Decodes a name. One that is too long is shortened to a length that is still invalid, and cheap to look up (X3).
+    /// Decodes a name.
+    ///
+    /// One that is too long is shortened to a length that is still invalid, and cheap to look up (X3).
     static func name(_ bytes: ByteBuffer) -> String {
         bytes.getString(at: bytes.readerIndex, length: min(bytes.readableBytes, 256)) ?? ""
     }

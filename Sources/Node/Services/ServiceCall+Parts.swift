@@ -38,7 +38,9 @@ extension ServiceCall {
 ///
 /// `@unchecked Sendable`: used only on the caller's event loop.
 private final class Batches<Part: Sendable>: @unchecked Sendable {
-    /// No batch starts later than this. Each may wait for a timeout of its own, and clients give up after about as long.
+    /// No batch starts later than this.
+    ///
+    /// Each may wait for a timeout of its own, and clients give up after about as long.
     private static var timeout: TimeAmount { .seconds(30) }
 
     private let count: Int
