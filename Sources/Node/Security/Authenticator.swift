@@ -162,7 +162,10 @@ final class Authenticator: Sendable {
                 throw Self.wrongPassword(challenge.user)
             }
             let proof = Caller.Proof.password(key: challenge.credential.storedKey)
-            return (caller.known(as: Principal(name: challenge.user), by: proof), answer)
+            let known = caller.known(as: Principal(name: challenge.user), by: proof)
+            // The password may have changed since the challenge.
+            guard isCurrent(known) else { throw Self.wrongPassword(challenge.user) }
+            return (known, answer)
         }
     }
 

@@ -116,20 +116,26 @@ private final class Download: ChannelInboundHandler {
                 Failure(.requestTimedOut, "\(server) has sent no whole answer of 1 MiB at most"))
         }
         try await channel.eventLoop.submit {
-            // The request may be sent to any server: it holds no secret, and only a verified server's response is read.
-            try tls?.secure(channel, host: server.host) { handshake in
-                if case .failure(let failure) = handshake { body.fail(failure) }
-            }
             let pipeline = channel.pipeline.syncOperations
+            func send() {
+                let host = [80, 443].contains(server.port) ? server.host : "\(server)"
+                let head = HTTPRequestHead(
+                    version: .http1_1, method: .GET, uri: target,
+                    headers: ["host": host, "user-agent": "millrace", "connection": "close"])
+                pipeline.write(NIOAny(HTTPClientRequestPart.head(head)), promise: nil)
+                pipeline.writeAndFlush(NIOAny(HTTPClientRequestPart.end(nil)), promise: nil)
+            }
+            // The URL may hold a secret, so only a verified server gets it.
+            try tls?.secure(channel, host: server.host) { handshake in
+                switch handshake {
+                case .success: send()
+                case .failure(let failure): body.fail(failure)
+                }
+            }
             try pipeline.addHTTPClientHandlers()
             try pipeline.addHandlers(
                 NIOHTTPClientResponseAggregator(maxContentLength: 1 << 20), Download(body))
-            let host = [80, 443].contains(server.port) ? server.host : "\(server)"
-            let head = HTTPRequestHead(
-                version: .http1_1, method: .GET, uri: target,
-                headers: ["host": host, "user-agent": "millrace", "connection": "close"])
-            pipeline.write(NIOAny(HTTPClientRequestPart.head(head)), promise: nil)
-            pipeline.writeAndFlush(NIOAny(HTTPClientRequestPart.end(nil)), promise: nil)
+            if tls == nil { send() }
         }.get()
         return try await body.futureResult.get()
     }
