@@ -68,6 +68,8 @@ extension MemoryBudget {
 
     /// A read gets at least this much, unless it wants less.
     package static let leastReadBytes = 64 << 10
+    /// A response of up to this size is never refused.
+    package static let maxUnreservedBytes = 64 << 10
     /// The largest batch that producers send by default.
     static let likelyBatchBytes = 1 << 20
 
@@ -117,6 +119,14 @@ extension MemoryAccount {
     package func share(ofResponse bytes: Int) -> MemoryBudget.Share {
         take(bytes, from: .responses)
         return MemoryBudget.Share(bytes, of: self)
+    }
+
+    /// Counts a large response if it fits below the limit; after `nil` the caller must drop it at once.
+    ///
+    /// Evicting others would not make room in time: their event loops may build many such responses before they close them.
+    package func reserve(response bytes: Int) -> MemoryBudget.Share? {
+        let isReserved = budget.update { $0.reserve(response: bytes, for: self) }
+        return isReserved ? MemoryBudget.Share(bytes, of: self) : nil
     }
 }
 

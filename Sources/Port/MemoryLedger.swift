@@ -303,6 +303,19 @@ struct MemoryLedger {
         }
     }
 
+    /// Counts a response if it fits below the limit, at the expense of stalled connections only.
+    mutating func reserve(response bytes: Int, for account: MemoryAccount) -> Bool {
+        let limit = limits[.responses]
+        if self[.responses].used + bytes > limit { _ = evictStalled(in: .responses) }
+        guard !account.isClosed, self[.responses].used + bytes <= limit || account.evict == nil
+        else {
+            self[.responses].refusals += 1
+            return false
+        }
+        count(bytes, in: .responses, for: account)
+        return true
+    }
+
     // MARK: Eviction
 
     /// Evicts connections until the pool is below its limit.

@@ -122,6 +122,19 @@ package final class ServerCall: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard !isClosed, !endIfRevoked(isResponding: true) else { return }
         onOutcome.take()?(.success(pieces))
+        var owner = owner
+        let size = owner == nil ? pieces.reduce(0) { $0 + $1.readableBytes } : 0
+        if size > MemoryBudget.maxUnreservedBytes, pool != .nodes {
+            owner = connection.memory.reserve(response: size)
+            // This code tells the client to retry, and that the request may have taken effect.
+            guard owner != nil else {
+                return fail(
+                    Failure(
+                        .requestTimedOut,
+                        "there is no memory for a response of \(size) bytes; retry, ask for less, or raise "
+                            + "queued.max.response.bytes"))
+            }
+        }
         if isGRPC {
             sendMessage(pieces, holding: owner)
             finishWell()

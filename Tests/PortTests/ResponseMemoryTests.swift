@@ -34,6 +34,25 @@ import Testing
         return MemoryBudget(limits)
     }
 
+    @Test func aLargeResponseThatDoesNotFitIsRefusedAndEvictsNoReader() throws {
+        let memory = MemoryBudget(MemoryLimits()) { .zero }
+        let evictions = Mutex(0)
+        let accounts = [one, other].map { connection in
+            let caller = Caller(
+                address: "10.0.0.1:1", listener: "L", connection: ObjectIdentifier(connection))
+            let account = memory.openAccount(for: caller) { evictions.withLock { $0 += 1 } }
+            account.authenticate()
+            return account
+        }
+        var first = accounts[0].reserve(response: 200 << 20)
+        #expect(first?.byteCount == 200 << 20)
+        #expect(accounts[1].reserve(response: 100 << 20) == nil)
+        #expect(evictions.withLock { $0 } == 0 && memory.usage(of: .responses).refusals == 1)
+        first = nil
+        #expect(accounts[1].reserve(response: 100 << 20) != nil)
+        #expect(memory.usage(of: .responses).bytes == 0)
+    }
+
     private func take(
         _ bytes: Int, _ name: String, for connection: Connection, of memory: MemoryBudget,
         _ grants: Grants

@@ -168,7 +168,7 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(2)), arguments: [true, false])
-    func responsesThatAreNotReadEndTheirConnections(isHTTP2: Bool) async throws {
+    func responsesThatAreNotReadStayWithinTheirPool(isHTTP2: Bool) async throws {
         let fields = Self.fields("/test/Large")
         let bytes =
             isHTTP2
@@ -177,7 +177,9 @@ import Testing
         try await Fixture.run(router, memory: memory) { fixture in
             var channels: [any Channel] = []
             for _ in 0..<8 { channels.append(try await send(bytes, to: fixture)) }
-            try await wait(for: .responses) { $0.evictions > 0 }
+            // The response of a call is refused, and a page ends its connection.
+            try await wait(for: .responses) { (isHTTP2 ? $0.refusals : $0.evictions) > 0 }
+            #expect(memory.usage(of: .responses).bytes <= Self.limit)
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
             for channel in channels { try? await channel.close().get() }
             try await wait(for: .responses) { $0.bytes == 0 }

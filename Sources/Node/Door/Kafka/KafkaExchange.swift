@@ -76,6 +76,9 @@ final class KafkaExchange: @unchecked Sendable {
 
     var signIn: KafkaSignIn { connection.signIn }
 
+    /// Usable on any thread.
+    var memory: MemoryAccount { connection.memory }
+
     var caller: Caller {
         var caller = connection.caller
         caller.clientID = header.clientID
@@ -231,7 +234,13 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
         guard size <= Int(Int32.max) else {
             return hangUp(because: "the answer is too long")
         }
-        end(.answer(frame, owners: owners))
+        guard owners.isEmpty, size > MemoryBudget.maxUnreservedBytes else {
+            return end(.answer(frame, owners: owners))
+        }
+        guard let share = exchange.memory.reserve(response: size) else {
+            return hangUp(because: "there is no memory for a response of \(size) bytes")
+        }
+        end(.answer(frame, owners: [share]))
     }
 
     /// Ends the call of a client that waits for no answer.

@@ -8,9 +8,6 @@ internal import NIOCore
 
 /// What people want to know of groups, and the end of groups that nobody needs.
 extension KafkaGroups {
-    /// Of more than that no further group is described in the same answer.
-    private static let mostDescribedBytes = 256 << 20
-
     func registerLooks(in routes: inout KafkaRoutes) {
         routes.serve(Kafka.ListGroups.self, 0...5) { request, call in list(request, for: call) }
         routes.serve(Kafka.DescribeGroups.self, 0...6) { request, call in
@@ -54,30 +51,20 @@ extension KafkaGroups {
         _ names: [String], for call: KafkaCall<API>,
         _ answer: @escaping ([Description]) -> API.Response
     ) {
+        let budget = GroupResponseBudget(call.exchange.memory)
         let parts: ServiceCall<[Description]> = call.forService { result in
-            call.respond(answer(Self.fitting((try? result.get()) ?? [])))
+            budget.release()
+            call.respond(answer((try? result.get()) ?? []))
         }
         groups.serveAllHere(.describe, names, parts) { index, partition, part in
             let name = names[index]
             partition.read(part) { coordinator throws(Failure) in
-                try groups.describe(name, at: coordinator, for: part.caller)
+                let group = try groups.describe(name, at: coordinator, for: part.caller)
+                if let group {
+                    try budget.admit(group.members.reduce(0) { $0 + $1.describedBytes })
+                }
+                return group
             }
-        }
-    }
-
-    /// The descriptions, as far as one answer has room for them.
-    private static func fitting(_ descriptions: [Description]) -> [Description] {
-        var room = mostDescribedBytes
-        return descriptions.map { description in
-            guard case .success(let group?) = description else { return description }
-            guard room > 0 else {
-                return .failure(
-                    Failure(
-                        .invalidRequest,
-                        "the groups are too large for one answer; ask for fewer at once"))
-            }
-            room -= group.members.reduce(0) { $0 + $1.describedBytes }
-            return description
         }
     }
 

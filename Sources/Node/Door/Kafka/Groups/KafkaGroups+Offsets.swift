@@ -159,7 +159,9 @@ extension KafkaGroups {
             ? [Kafka.OffsetFetch.Request.Group(earlier: request)]
             : request.groups.withoutRepetition { $0.groupID }
         let image = metadata
+        let budget = GroupResponseBudget(call.exchange.memory)
         let parts: ServiceCall<[Result<GroupPositions, Failure>]> = call.forService { result in
+            budget.release()
             let answers = zip(wanted, (try? result.get()) ?? []).map {
                 Response.Group(to: $0, $1, visibility: groups.visibility(for: call.caller)) {
                     groups.topic($0, in: image, for: .describe, of: call.caller)
@@ -179,8 +181,13 @@ extension KafkaGroups {
                     try coordinator.checkReader(
                         of: group.groupID, member: member, epoch: group.memberEpoch)
                 }
+                let committed = coordinator.offsets(of: group.groupID)
+                try budget.admit(
+                    committed.reduce(0) {
+                        $0 + MemoryLayout<CommittedOffset>.stride + $1.metadata.utf8.count
+                    })
                 return GroupPositions(
-                    committed: coordinator.offsets(of: group.groupID),
+                    committed: committed,
                     unstable: request.requireStable
                         ? coordinator.unstablePartitions(of: group.groupID) : [])
             }

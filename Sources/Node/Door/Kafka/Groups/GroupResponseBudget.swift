@@ -1,0 +1,44 @@
+internal import Essentials
+internal import Port
+internal import Synchronization
+
+/// Bounds the state that one request copies out of group coordinators, until its response is built (X1).
+///
+/// A short request can name all the groups of a broker. Those that do not fit get an error that clients retry.
+final class GroupResponseBudget: Sendable {
+    /// No further group is added to a response of this size.
+    private static let maxBytes = 32 << 20
+
+    private let account: MemoryAccount
+    // A lock, because coordinators live on all event loops.
+    private let state = Mutex<(bytes: Int, shares: [MemoryBudget.Share])>((0, []))
+
+    init(_ account: MemoryAccount) { self.account = account }
+
+    /// Counts one group's part of the response.
+    ///
+    /// - Throws: `COORDINATOR_LOAD_IN_PROGRESS` if it does not fit.
+    func admit(_ bytes: Int) throws(Failure) {
+        let before = state.withLock { state in
+            defer { state.bytes += bytes }
+            return state.bytes
+        }
+        guard before + bytes > MemoryBudget.maxUnreservedBytes else { return }
+        guard before < Self.maxBytes, let share = account.reserve(response: bytes) else {
+            throw Failure(
+                .coordinatorLoadInProgress,
+                "the response has no room for this group; retry, with fewer groups at once")
+        }
+        state.withLock { $0.shares.append(share) }
+    }
+
+    /// Returns the memory, so that the response can take it.
+    func release() {
+        // Releasing a share may run the callbacks of waiting reads, which must not happen under the lock.
+        let shares = state.withLock { state in
+            defer { state.shares = [] }
+            return state.shares
+        }
+        _ = consume shares
+    }
+}
