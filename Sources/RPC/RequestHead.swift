@@ -34,11 +34,27 @@ struct RequestHead {
     /// Whether all values pass `String.isCheapToCompare`.
     var isCheapToCompare = true
 
+    private static func isASCII(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        var bits: UInt64 = 0
+        for index in 0..<bytes.count / 8 {
+            bits |= bytes.loadUnaligned(fromByteOffset: index * 8, as: UInt64.self)
+        }
+        for byte in bytes.suffix(bytes.count % 8) { bits |= UInt64(byte) }
+        return bits & 0x8080_8080_8080_8080 == 0
+    }
+
     init(_ headers: HTTP2Headers, routes: RouteTable) {
+        // One byte of HPACK can stand for kilobytes, so the slow check of non-ASCII text has a limit.
+        var checkableBytes = 2 << 10
         headers.forEach { name, value in
-            if value.count > 256, !String(decoding: value, as: UTF8.self).isCheapToCompare {
-                isCheapToCompare = false
-                return
+            // Cookies are never read, and a browser sends those of other applications on the same host.
+            if value.count > 256, !Self.isASCII(value), !name.elementsEqual("cookie".utf8) {
+                checkableBytes -= value.count
+                guard checkableBytes >= 0, String(decoding: value, as: UTF8.self).isCheapToCompare
+                else {
+                    isCheapToCompare = false
+                    return
+                }
             }
             // By length first: most names are told apart by it alone.
             switch name.count {

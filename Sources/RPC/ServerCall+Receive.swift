@@ -31,7 +31,12 @@ extension ServerCall {
             )
         }
         guard head.isCheapToCompare else {
-            return (Failure(.invalidRequest, "\(RequestCost.Refusal.tooManyCombiningMarks)"), 400)
+            return (
+                Failure(
+                    .invalidRequest,
+                    "the header fields have too much non-ASCII text, or too many combining marks in a row"
+                ), 400
+            )
         }
         if let route, route.isPage {
             guard head.method == .get || head.method == .head else {

@@ -71,5 +71,7 @@ import Testing
     @Test func aHeaderWithALongRunOfCombiningMarksIsRefused() async throws {
         let header = "e" + String(repeating: "\u{301}", count: 200)
         #expect(try await echo(bytes: 10, as: header, waits: 0) == "INVALID_REQUEST")
+        let long = String(repeating: "é", count: 1_500)
+        #expect(try await echo(bytes: 10, as: long, waits: 0) == "INVALID_REQUEST")
     }
 }
