@@ -44,6 +44,8 @@ extension ServerCall {
             endDeferral { fail(deferred.failure) }
             return false
         }
+        // It waits for this node, and is not stalled.
+        held.progress = nil
         deferred.body += bytes
         return true
     }

@@ -67,9 +67,11 @@ extension ServerCall {
     }
 
     /// Fails the call if its message arrives too slowly while others need the memory.
-    func failIfStalled() {
+    ///
+    /// - Parameter isExcused: the server withholds flow-control window while earlier writes wait for disks or replicas.
+    func failIfStalled(isExcused: Bool) {
         guard !isClosed, let progress = held.progress else { return }
-        if receivedBytes - progress.bytes >= held.body / MemoryBudget.progressDivisor {
+        if isExcused || receivedBytes - progress.bytes >= held.body / MemoryBudget.progressDivisor {
             held.progress = (eventLoop.now, receivedBytes)
         } else if eventLoop.now >= progress.time + TimeAmount(MemoryBudget.stallTime),
             connection.memory.isUnderPressure

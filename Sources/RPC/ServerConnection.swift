@@ -179,8 +179,11 @@ final class ServerConnection: @unchecked Sendable {
         guard bodyWatch == nil, !hasEnded else { return }
         bodyWatch = eventLoop.scheduleTask(in: .seconds(1)) { [self] in
             bodyWatch = nil
-            for call in carrier?.calls ?? [] where call.held.progress != nil {
-                call.failIfStalled()
+            let calls = carrier?.calls ?? []
+            // Long polls are no excuse: a client could use them to have its own window withheld.
+            let isExcused = withheldBytes > 0 && calls.contains { $0.held.isWrite && !$0.isClosed }
+            for call in calls where call.held.progress != nil {
+                call.failIfStalled(isExcused: isExcused)
                 watchBodies()
             }
         }

@@ -61,24 +61,24 @@ final class Authorizer: Sendable {
         _ operation: AccessOperation, _ resource: AccessResource, isNamed: Bool = true,
         of caller: Caller
     ) throws(Failure) {
-        // A password or token can be revoked without ACLs, too.
-        guard mode != .off || caller.grants != nil else { return }
+        // Revocation of credentials and the audit log work without ACLs, too.
+        guard mode != .off || caller.grants != nil || audit.file != nil else { return }
         try require(.operation(operation, resource), isNamed: isNamed, of: caller)
     }
 
     func require(_ permission: Permission, isNamed: Bool, of caller: Caller) throws(Failure) {
         let version = version
         switch permission {
-        case _ where mode == .off:
-            break
         case .operation(let operation, let resource):
-            try check(operation, AccessRule.Scope(resource), isNamed: isNamed, of: caller)
+            if mode != .off {
+                try check(operation, AccessRule.Scope(resource), isNamed: isNamed, of: caller)
+            }
             switch operation {
             case .create, .delete, .alter, .alterConfigs: audit.file?.noteAdministrator(caller)
             default: break
             }
         case .subscription(let pattern):
-            try check(pattern: pattern, of: caller)
+            if mode != .off { try check(pattern: pattern, of: caller) }
         }
         guard !caller.isNode, let grants = caller.grants as? Grants else { return }
         if permission.isForChange { grants.markAsChange() }
