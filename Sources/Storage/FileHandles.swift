@@ -84,20 +84,10 @@ package final class FileHandles: Sendable {
 
     /// Syncs files until few enough are left that may not be closed.
     private func startSyncing() {
-        let argument = Unmanaged.passRetained(self)
-        var thread = pthread_t()
-        let code = pthread_create(
-            &thread, nil,
-            { argument in
-                guard let argument else { return nil }
-                Unmanaged<FileHandles>.fromOpaque(argument).takeRetainedValue().syncSome()
-                return nil
-            }, argument.toOpaque())
-        guard code == 0 else {
-            argument.release()
+        guard let thread = SystemThread(name: "file-sync", { self.syncSome() }) else {
             return state.withLock { $0.isSyncing = false }
         }
-        pthread_detach(thread)
+        thread.detach()
     }
 
     private func syncSome() {

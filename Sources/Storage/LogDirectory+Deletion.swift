@@ -81,7 +81,7 @@ extension LogDirectory {
     package func removeDeleted(_ folders: [String]) -> [(folder: String, error: LogError)] {
         let failures = Failures()
         let threads = min(Self.removalThreads, folders.count)
-        ShortThreads.run(threads) { [self] number in
+        SystemThread.forEach(threads, name: "log-removal") { [self] number in
             for index in stride(from: number, to: folders.count, by: threads) {
                 do throws(LogError) {
                     try removeDeleted(folders[index])

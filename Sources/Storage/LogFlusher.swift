@@ -1,5 +1,4 @@
 import Essentials
-import Glibc
 
 /// Syncs the logs of one directory on threads of its own, together where many wait (group commit).
 ///
@@ -15,7 +14,7 @@ package final class LogFlusher: @unchecked Sendable {
     private let condition = Condition()
     private var state: State
     private let volume: (any Volume)?
-    private var threads: [pthread_t] = []
+    private var threads: [SystemThread] = []
 
     package typealias Completion = @Sendable (Result<Void, LogError>) -> Void
     package typealias Flush = (ticket: FlushTicket, completion: Completion)
@@ -78,19 +77,7 @@ package final class LogFlusher: @unchecked Sendable {
         self.volume = volume
         state = State(maxLargeCount: max(1, count / 4), costs: FlushCosts(threads: count))
         for _ in 0..<max(1, count) {
-            let argument = Unmanaged.passRetained(self)
-            var thread = pthread_t()
-            let code = pthread_create(
-                &thread, nil,
-                { argument in
-                    guard let argument else { return nil }
-                    Unmanaged<LogFlusher>.fromOpaque(argument).takeRetainedValue().run()
-                    return nil
-                }, argument.toOpaque())
-            guard code == 0 else {
-                argument.release()
-                break
-            }
+            guard let thread = SystemThread(name: "log-flusher", { self.run() }) else { break }
             threads.append(thread)
         }
     }
@@ -161,7 +148,7 @@ package final class LogFlusher: @unchecked Sendable {
         condition.wakeAll()
         condition.unlock()
         guard !wasStopping else { return }
-        for thread in threads { pthread_join(thread, nil) }
+        for thread in threads { thread.join() }
     }
 
     private func run() {
