@@ -27,7 +27,6 @@ let deque = Target.Dependency.product(name: "DequeModule", package: "swift-colle
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
-let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
 
 let package = Package(
     name: "millrace",
@@ -43,7 +42,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.8.2"),
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift.git", from: "0.2.0"),
     ],
     targets: [
         .systemLibrary(
@@ -144,7 +142,7 @@ let package = Package(
             dependencies: [
                 "Essentials", "Records", "Storage", "RPC", "Protocol", "Configuration", "Raft",
                 "Metadata", "Quorum", "Controller", "Node", "Telemetry", "Access", "Identity",
-                "Millrace", arguments, logging, metrics, nioCore, nioPosix, histogram,
+                "Millrace", arguments, logging, metrics, nioCore, nioPosix,
                 hashTrees,
             ], swiftSettings: settings),
         // What uses the client library on the machines that `Tests/simulate` simulates: for tests, in no product.

@@ -48,8 +48,8 @@ package struct UsageLedger: Sendable {
     private static let memory = Duration.seconds(60)
 
     package private(set) var totals: [ClientName: Totals] = [:]
-    private var usedUntil: [Account: MonotonicTime] = [:]
-    private var nextCleaning = MonotonicTime.zero
+    private var buckets: [Account: TokenBucket] = [:]
+    private var cleanups = TokenBucket()
 
     package init() {}
 
@@ -58,16 +58,15 @@ package struct UsageLedger: Sendable {
         _ amount: Int, _ kind: QuotaKind, to client: ClientName, in image: AccessImage,
         now: MonotonicTime
     ) {
-        if now >= nextCleaning {
-            nextCleaning = now + Self.memory
+        if cleanups.admit(oncePer: Self.memory, now: now) {
             totals = totals.filter { now - $0.value.lastUse < Self.memory }
-            usedUntil = usedUntil.filter { $0.value > now }
+            buckets = buckets.filter { $0.value.fullAt > now }
         }
         let name = totals.count < Self.maxClients || totals[client] != nil ? client : Self.others
         totals[name, default: Totals()].add(Int64(amount), kind, now: now)
         guard let account = account(kind, of: client, in: image) else { return }
         let share = Duration.seconds(min(Double(amount) / Double(account.perSecond), 86_400))
-        usedUntil[account] = max(usedUntil[account] ?? now, now) + share
+        buckets[account, default: TokenBucket()].take(share, now: now)
     }
 
     /// How long the client's next request has to wait; `nil` if it need not.
@@ -78,12 +77,12 @@ package struct UsageLedger: Sendable {
     ) -> Throttle? {
         func throttle(_ kind: QuotaKind) -> Throttle? {
             guard let account = account(kind, of: client, in: image),
-                let end = usedUntil[account], end - now > Self.burst
+                let debt = buckets[account]?.debt(now: now), debt > Self.burst
             else { return nil }
             return Throttle(
-                wait: end - now - Self.burst, quota: account.quota, perSecond: account.perSecond)
+                wait: debt - Self.burst, quota: account.quota, perSecond: account.perSecond)
         }
-        guard !usedUntil.isEmpty else { return nil }
+        guard !buckets.isEmpty else { return nil }
         return [kind, .requests].compactMap(throttle).max { $0.wait < $1.wait }
     }
 
@@ -96,7 +95,7 @@ package struct UsageLedger: Sendable {
             owner: ClientName(
                 user: quota.user.isEmpty ? "" : client.user,
                 id: quota.clientID.isEmpty ? "" : client.id))
-        if usedUntil.count >= Self.maxClients, usedUntil[account] == nil {
+        if buckets.count >= Self.maxClients, buckets[account] == nil {
             account.owner = ClientName(user: account.owner.user, id: "")
         }
         return account

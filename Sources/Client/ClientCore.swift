@@ -33,7 +33,7 @@ final class ClientCore: @unchecked Sendable {
 
     let configuration: MillraceClient.Configuration
     let eventLoop: any EventLoop
-    let backoff = Backoff()
+    let backoff = Backoff.jittered(initial: .milliseconds(10), limit: .milliseconds(200))
 
     private let hasClosed = Atomic(false)
     private(set) var metadata = ClusterMetadata()

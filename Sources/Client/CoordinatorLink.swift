@@ -85,7 +85,7 @@ final class CoordinatorLink: @unchecked Sendable {
     private var isOpen = false
     private var nextLook = NIODeadline.uptimeNanoseconds(0)
 
-    private static let backoff = Backoff(initial: .milliseconds(10), limit: .seconds(1))
+    private static let backoff = Backoff.jittered(initial: .milliseconds(10), limit: .seconds(1))
 
     init(core: ClientCore, group: String, sessionTimeout: Duration) {
         self.core = core

@@ -1,3 +1,4 @@
+internal import Essentials
 internal import NIOCore
 
 /// Why a leader may not be one any more.
@@ -22,8 +23,8 @@ struct LeaderWatch {
     /// How much later than it should a leader may answer before that is a doubt.
     static let patience = TimeAmount.seconds(1)
 
-    private static let quietBackoff = Backoff(initial: .seconds(10), limit: .seconds(60))
-    static let cutOffBackoff = Backoff(initial: .milliseconds(500), limit: .seconds(4))
+    private static let quietBackoff = Backoff.jittered(initial: .seconds(10), limit: .seconds(60))
+    static let cutOffBackoff = Backoff.jittered(initial: .milliseconds(500), limit: .seconds(4))
 
     private let cutOffBackoff: Backoff
     private var last: LeaderDoubt?

@@ -1,3 +1,4 @@
+internal import Essentials
 internal import NIOCore
 internal import Synchronization
 
@@ -47,42 +48,30 @@ public struct LatencyHistogram: Sendable, Hashable {
         public var count: Int
     }
 
-    private static let shortest = Duration.microseconds(250)
-    private static let boundCount = 20
+    /// The last bound is not among the `buckets`: `quantile` returns it for all longer durations.
+    private static let bounds = (0...20).map { Int64(250_000) << $0 }
 
-    /// By the power of two of `shortest` that is not exceeded.
-    private var counts = [Int](repeating: 0, count: boundCount + 1)
-    public private(set) var count = 0
-    public private(set) var sum = Duration.zero
+    private var histogram = DurationHistogram(bounds: bounds)
+    public var count: Int { histogram.count }
+    public var sum: Duration { histogram.sum }
 
     init() {}
 
-    mutating func add(_ time: Duration) {
-        var index = 0
-        while index < Self.boundCount, time > Self.bound(index) { index += 1 }
-        counts[index] += 1
-        count += 1
-        sum += time
-    }
-
-    private static func bound(_ index: Int) -> Duration { shortest * (1 << index) }
+    mutating func add(_ time: Duration) { histogram.add(time) }
 
     /// From 250 µs to two minutes, each with the ones before it.
     public var buckets: [Bucket] {
         var total = 0
-        return counts.enumerated().map { index, count in
+        return zip(Self.bounds.dropLast(), histogram.counts).map { bound, count in
             total += count
-            return Bucket(upTo: index < Self.boundCount ? Self.bound(index) : nil, count: total)
-        }
+            return Bucket(upTo: .nanoseconds(bound), count: total)
+        } + [Bucket(upTo: nil, count: count)]
     }
 
     /// The bound of the bucket in which the share `quantile` (0 to 1) of all ends; zero if there are none.
     public func quantile(_ quantile: Double) -> Duration {
         let rank = Double(count) * min(max(quantile, 0), 1)
-        guard count > 0, let bucket = buckets.first(where: { Double($0.count) >= rank }) else {
-            return .zero
-        }
-        return bucket.upTo ?? Self.bound(Self.boundCount)
+        return count > 0 && !rank.isNaN ? histogram.bound(atRank: Int(rank.rounded(.up))) : .zero
     }
 }
 

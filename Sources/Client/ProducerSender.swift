@@ -21,7 +21,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     private var lingerTimer: Scheduled<Void>?
     private var watch: RepeatedTask?
     private var leaderWatch = LeaderWatch(
-        cutOffBackoff: Backoff(initial: watchInterval, limit: watchInterval))
+        cutOffBackoff: Backoff.jittered(initial: watchInterval, limit: watchInterval))
     /// So often others are asked who leads, while a leader does not answer and records wait for it.
     private static let watchInterval = Duration.milliseconds(200)
 

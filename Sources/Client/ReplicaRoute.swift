@@ -27,8 +27,9 @@ struct ReplicaRoute: Sendable {
     private var known: ClusterMetadata.Partition?
 
     private static let choiceInterval = TimeAmount.seconds(1)
-    private static let questionInterval = Backoff(initial: .seconds(300), limit: .seconds(300))
-    private static let rest = Backoff(initial: .seconds(1), limit: .seconds(60))
+    private static let questionInterval = Backoff.jittered(
+        initial: .seconds(300), limit: .seconds(300))
+    private static let rest = Backoff.jittered(initial: .seconds(1), limit: .seconds(60))
     /// After this time a replica's earlier refusals count no longer.
     private static let memory = TimeAmount.seconds(120)
 

@@ -78,24 +78,9 @@ extension Failure {
     }
 }
 
-/// How long to pause before trying again: doubling from `initial` to `limit`, less up to a fifth.
-///
-/// The fifth is random, so that clients that failed together do not come back together.
-struct Backoff: Sendable, Hashable {
-    var initial: Duration = .milliseconds(10)
-    var limit: Duration = .milliseconds(200)
-
-    /// The pause after `failures` failures in a row, at least 1.
-    func pause(after failures: Int, using generator: inout some RandomNumberGenerator) -> Duration {
-        let doublings = min(max(failures - 1, 0), 20)
-        let doubled = initial.nanoseconds.multipliedReportingOverflow(by: 1 << Int64(doublings))
-        let full = doubled.overflow ? limit : min(.nanoseconds(doubled.partialValue), limit)
-        let jitter = Int64.random(in: 0...max(full.nanoseconds / 5, 0), using: &generator)
-        return .nanoseconds(full.nanoseconds - jitter)
-    }
-
-    func pause(after failures: Int) -> Duration {
-        var generator = SystemRandomNumberGenerator()
-        return pause(after: failures, using: &generator)
+extension Backoff {
+    /// The client's backoff, whose pauses are randomly shortened by up to a fifth.
+    static func jittered(initial: Duration, limit: Duration) -> Backoff {
+        Backoff(initial: initial, limit: limit, jitter: 0.2)
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import Storage
 
 /// Starting other processes and learning of their end.
 enum ChildProcess {
@@ -67,7 +68,7 @@ enum ChildProcess {
 
     /// Calls `onExit` on a thread of its own when the child `pid` has ended; to be called once a child.
     static func watch(_ pid: pid_t, onExit: @escaping @Sendable (Exit) -> Void) {
-        detachThread {
+        SystemThread.detach(name: "child-process") {
             var status: Int32 = 0
             while waitpid(pid, &status, 0) < 0, errno == EINTR {}
             onExit(Exit(status: status))

@@ -1,4 +1,5 @@
 import Glibc
+import Storage
 import Synchronization
 
 /// SIGINT and SIGTERM for the client commands, which end well: flush, report, exit.
@@ -41,7 +42,7 @@ enum Interruption {
 
     /// Runs `body` on a thread of its own at the first signal.
     static func onRequest(_ body: @escaping @Sendable () -> Void) {
-        detachThread {
+        SystemThread.detach(name: "signals") {
             var poll = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             while Glibc.poll(&poll, 1, -1) < 0, errno == EINTR {}
             body()

@@ -1,4 +1,5 @@
 import Glibc
+import Storage
 
 /// The requests of the outside world that this process end, and the signals that a node survives.
 ///
@@ -30,7 +31,7 @@ enum StopRequests {
         signalPipe = ends[1]
         let input = ends[0]
         let hadTerminal = hasTerminal()
-        detachThread {
+        SystemThread.detach(name: "signals") {
             var isStopping = false
             while let number = nextByte(from: input).map(Int32.init) {
                 switch number {
@@ -63,7 +64,7 @@ enum StopRequests {
 
         guard let parentPipe else { return }
         _ = fcntl(parentPipe, F_SETFD, FD_CLOEXEC)
-        detachThread {
+        SystemThread.detach(name: "parent-watch") {
             while nextByte(from: parentPipe) != nil {}
             onStop("its parent ended")
             // The parent that would end this process after a while is gone, so the process ends itself.

@@ -35,7 +35,7 @@ package struct SignInBudget: Sendable {
     /// A waiter that is this late has closed its connection.
     private static let grace = Duration.milliseconds(250)
 
-    private var usedUntil: [Payer: MonotonicTime] = [:]
+    private var buckets: [Payer: TokenBucket] = [:]
     /// In the order of their arrival.
     private var waiters: [Waiter] = []
 
@@ -57,14 +57,14 @@ package struct SignInBudget: Sendable {
     /// - Throws: as `admitGuess` does.
     package mutating func admitCheck(of caller: Caller, now: MonotonicTime) throws(Failure) {
         let payer = Payer.host(caller.host)
-        let hasFailed = usedUntil[payer].map { now - $0 < Self.credit } ?? false
+        let hasFailed = buckets[payer].map { now - $0.fullAt < Self.credit } ?? false
         let wait = max(debt(of: payer, now: now), debt(of: .everybody, now: now))
         try admit(caller, to: payer, after: hasFailed ? wait : .zero - Self.credit, now: now)
     }
 
     /// How long it takes until the payer is within its credit again; negative by the credit that it has left.
     private func debt(of payer: Payer, now: MonotonicTime) -> Duration {
-        (usedUntil[payer] ?? now) - now - Self.credit
+        (buckets[payer]?.debt(now: now) ?? .zero) - Self.credit
     }
 
     private mutating func admit(
@@ -117,11 +117,12 @@ package struct SignInBudget: Sendable {
     }
 
     private mutating func charge(_ time: Duration, to payer: Payer, now: MonotonicTime) {
-        if usedUntil.count >= Self.maxPayers {
+        if buckets.count >= Self.maxPayers {
             // Those that have used the most are kept, so that a flood of names does not clear their debts.
-            let kept = usedUntil.sorted { $0.value > $1.value }.prefix(Self.maxPayers / 2)
-            usedUntil = Dictionary(uniqueKeysWithValues: kept.map { ($0.key, $0.value) })
+            let kept = buckets.sorted { $0.value.fullAt > $1.value.fullAt }.prefix(
+                Self.maxPayers / 2)
+            buckets = Dictionary(uniqueKeysWithValues: kept.map { ($0.key, $0.value) })
         }
-        usedUntil[payer] = max(usedUntil[payer] ?? now, now) + time
+        buckets[payer, default: TokenBucket()].take(time, now: now)
     }
 }

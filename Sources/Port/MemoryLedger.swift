@@ -45,7 +45,7 @@ struct MemoryLedger {
     private var queue = CircularBuffer<(account: MemoryAccount, ticket: Int)>()
     private var pools = MemoryPool.allCases.map { _ in PoolState() }
     private var lastNumber = 0
-    private var nextWarning = MonotonicTime.zero
+    private var warnings = TokenBucket()
 
     init(limits: MemoryLimits, logger: Logger?) {
         self.limits = limits
@@ -386,8 +386,7 @@ struct MemoryLedger {
         guard let evict = account.evict else { return }
         effects.append(evict)
         self[pool].evictions += 1
-        if now >= nextWarning {
-            nextWarning = now + .seconds(10)
+        if warnings.admit(oncePer: .seconds(10), now: now) {
             let metadata: Logger.Metadata = [
                 "pool": "\(pool.name)", "host": "\(account.host)",
                 "bytes": "\(account[pool].bytes)", "setting": "\(pool.setting)",

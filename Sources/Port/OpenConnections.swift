@@ -15,10 +15,10 @@ final class OpenConnections: Sendable {
         var countsByHost: [String: Int] = [:]
         var nodeHosts: Set<String> = []
         var isStopping = false
-        /// When idle connections were closed last to make room.
-        var madeRoomAt: NIODeadline?
-        /// When the log was told last of a host with too many connections.
-        var warnedAt: NIODeadline?
+        /// Limits how often idle connections are closed to admit new ones.
+        var evictions = TokenBucket()
+        /// Limits the warnings about hosts with too many connections.
+        var warnings = TokenBucket()
 
         mutating func removeClient(_ id: ObjectIdentifier, at host: String) {
             guard clients.remove(id) != nil else { return }
@@ -37,8 +37,8 @@ final class OpenConnections: Sendable {
     }
 
     private static let maxNodes = 4096
-    private static let pauseBetweenRoomMaking = TimeAmount.seconds(1)
-    private static let pauseBetweenWarnings = TimeAmount.seconds(10)
+    private static let pauseBetweenRoomMaking = Duration.seconds(1)
+    private static let pauseBetweenWarnings = Duration.seconds(10)
 
     private let limit: Int
     private let defaultHostLimit: Int
@@ -75,17 +75,15 @@ final class OpenConnections: Sendable {
     func add(_ connection: PortConnection) -> Bool {
         let channel = connection.channel
         let id = ObjectIdentifier(channel)
-        let now = channel.eventLoop.now
+        let now = MonotonicTime(
+            nanoseconds: Int64(clamping: channel.eventLoop.now.uptimeNanoseconds))
         let host = connection.caller.host
         let hostLimit = hostLimits[host] ?? defaultHostLimit
         let verdict = state.withLock { state -> Verdict in
             guard !state.isStopping else { return .refused(idleCandidates: []) }
             guard state.countsByHost[host, default: 0] < hostLimit else {
-                if let last = state.warnedAt, now - last < Self.pauseBetweenWarnings {
-                    return .refusedForHost(isLogged: false)
-                }
-                state.warnedAt = now
-                return .refusedForHost(isLogged: true)
+                return .refusedForHost(
+                    isLogged: state.warnings.admit(oncePer: Self.pauseBetweenWarnings, now: now))
             }
             guard state.clients.count >= limit else {
                 state.connections[id] = connection
@@ -93,10 +91,9 @@ final class OpenConnections: Sendable {
                 state.countsByHost[host, default: 0] += 1
                 return .taken
             }
-            if let last = state.madeRoomAt, now - last < Self.pauseBetweenRoomMaking {
+            guard state.evictions.admit(oncePer: Self.pauseBetweenRoomMaking, now: now) else {
                 return .refused(idleCandidates: [])
             }
-            state.madeRoomAt = now
             return .refused(idleCandidates: state.clients.compactMap { state.connections[$0] })
         }
         switch verdict {

@@ -35,7 +35,7 @@ package struct QueueSettings: Equatable, Sendable {
     }
 
     func backoff(after deliveries: Int32) -> Duration {
-        min(Self.longest, backoff * (1 << min(30, max(0, Int(deliveries) - 1))))
+        Backoff(initial: backoff, limit: Self.longest).pause(after: Int(deliveries))
     }
 }
 

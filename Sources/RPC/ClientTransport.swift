@@ -70,8 +70,8 @@ final class ClientTransport: @unchecked Sendable {
     /// one.
     private var isAbandoned = false
 
-    private static let firstBackoff = Duration.milliseconds(100)
-    private static let longestBackoff = Duration.seconds(1)
+    private static let backoff = Backoff(
+        initial: .milliseconds(100), limit: .seconds(1), jitter: 0.5)
     /// A peer that answered before answers an attempt to connect within this, or its packets are lost.
     private static let reconnectTimeout = Duration.seconds(1)
     /// If a call with a shorter timeout gets no answer, that proves nothing about its connection.
@@ -363,11 +363,8 @@ final class ClientTransport: @unchecked Sendable {
 
     private func backOff() {
         failures += 1
-        let doubled = Self.firstBackoff * (1 << min(failures - 1, 10))
-        let longest = min(doubled, Self.longestBackoff)
-        let delay = longest * Double.random(in: 0.5...1)
         state = .backingOff(
-            eventLoop.scheduleTask(in: TimeAmount(delay)) {
+            eventLoop.scheduleTask(in: TimeAmount(Self.backoff.pause(after: failures))) {
                 guard case .backingOff = self.state else { return }
                 self.state = .idle
                 self.connectIfWanted()

@@ -1,3 +1,4 @@
+internal import Essentials
 internal import Synchronization
 
 /// Counts and times the calls of one event loop.
@@ -9,9 +10,10 @@ internal import Synchronization
 package final class CallMeter: @unchecked Sendable {
     private typealias Cell = Atomic<Int>
 
-    /// For each method the calls by the steps of `LatencyHistogram`, the sum of their nanoseconds, and how many
+    /// For each method the calls by the buckets of `DurationHistogram.prometheus`, the sum of their nanoseconds, and how many
     /// streams are open.
-    private static let cellsPerMethod = LatencyHistogram.stepCount + 2
+    private static let cellsPerMethod = bucketCount + 2
+    private static let bucketCount = DurationHistogram.prometheus.counts.count
 
     private let cells: UnsafeMutablePointer<Cell>
     private let methodCount: Int
@@ -33,8 +35,8 @@ package final class CallMeter: @unchecked Sendable {
     /// A call has been answered; on the meter's event loop, like all that follows.
     package func ended(_ method: Int, nanoseconds: Int64) {
         let first = method * Self.cellsPerMethod
-        add(1, to: first + LatencyHistogram.step(of: nanoseconds))
-        add(Int(max(0, nanoseconds)), to: first + LatencyHistogram.stepCount)
+        add(1, to: first + DurationHistogram.prometheus.bucket(of: nanoseconds))
+        add(Int(max(0, nanoseconds)), to: first + Self.bucketCount)
     }
 
     /// - Parameter error: the name of what a call failed with.
@@ -46,7 +48,7 @@ package final class CallMeter: @unchecked Sendable {
     package func streamEnded(_ method: Int) { add(-1, to: openStreams(method)) }
 
     private func openStreams(_ method: Int) -> Int {
-        method * Self.cellsPerMethod + LatencyHistogram.stepCount + 1
+        method * Self.cellsPerMethod + Self.bucketCount + 1
     }
 
     private func add(_ count: Int, to index: Int) {
@@ -55,13 +57,13 @@ package final class CallMeter: @unchecked Sendable {
 
     // MARK: On any thread
 
-    func latencies(of method: Int) -> LatencyHistogram {
+    func latencies(of method: Int) -> DurationHistogram {
         let first = method * Self.cellsPerMethod
-        var histogram = LatencyHistogram()
-        for step in 0..<LatencyHistogram.stepCount {
-            histogram.counts[step] = cells[first + step].load(ordering: .relaxed)
+        var histogram = DurationHistogram.prometheus
+        for bucket in 0..<Self.bucketCount {
+            histogram.counts[bucket] = cells[first + bucket].load(ordering: .relaxed)
         }
-        histogram.nanoseconds = cells[first + LatencyHistogram.stepCount].load(ordering: .relaxed)
+        histogram.sum = .nanoseconds(cells[first + Self.bucketCount].load(ordering: .relaxed))
         return histogram
     }
 

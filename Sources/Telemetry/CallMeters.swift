@@ -1,3 +1,4 @@
+internal import Essentials
 internal import Synchronization
 
 /// Counts the calls that come to a node by one protocol: how long they take, and what they fail with.
@@ -38,7 +39,7 @@ package final class CallMeters: Sendable {
         let meters = meters.withLock { Array($0.values) }
         for (method, name) in methods.enumerated() {
             let labels = [(name: "protocol", value: protocolName), (name: "method", value: name)]
-            var latencies = LatencyHistogram()
+            var latencies = DurationHistogram.prometheus
             var errors: [String: Int] = [:]
             var openStreams = 0
             for meter in meters {
@@ -46,7 +47,7 @@ package final class CallMeters: Sendable {
                 errors.merge(meter.errors(of: method), uniquingKeysWith: +)
                 openStreams += meter.openStreamCount(of: method)
             }
-            if latencies.total > 0 { samples.add(Self.duration, latencies, labels) }
+            if latencies.count > 0 { samples.add(Self.duration, latencies, labels) }
             for (error, count) in errors.sorted(by: { $0.key < $1.key }) {
                 samples.add(Self.errors, count, labels + [(name: "error", value: error)])
             }

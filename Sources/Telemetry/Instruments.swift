@@ -1,4 +1,5 @@
 internal import CoreMetrics
+internal import Essentials
 internal import Synchronization
 
 /// What is behind a counter, gauge or timer of swift-metrics.
@@ -35,7 +36,7 @@ final class GaugeInstrument: RecorderHandler, Instrument {
 }
 
 final class TimingInstrument: TimerHandler, Instrument {
-    private let histogram = Mutex(LatencyHistogram())
+    private let histogram = Mutex(DurationHistogram.prometheus)
 
     var kind: Metric.Kind { .histogram }
 

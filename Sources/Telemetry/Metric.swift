@@ -26,7 +26,7 @@ package struct Metric: Sendable, Hashable {
         Metric(name: name, kind: .gauge, help: help)
     }
 
-    /// - Parameter name: ends in `_seconds`, for a `LatencyHistogram`.
+    /// - Parameter name: ends in `_seconds`, for a `DurationHistogram`.
     package static func histogram(_ name: String, _ help: String) -> Metric {
         Metric(name: name, kind: .histogram, help: help)
     }

@@ -1,4 +1,4 @@
-internal import Essentials
+package import Essentials
 
 /// What was measured at one moment, as Prometheus reads it.
 ///
@@ -36,15 +36,16 @@ package struct MetricSamples: Sendable {
         add(metric, Double(value.nanoseconds) / 1e9, labels)
     }
 
+    /// Adds a histogram that has the buckets of `DurationHistogram.prometheus`.
     package mutating func add(
-        _ metric: Metric, _ histogram: LatencyHistogram, _ labels: Labels = []
+        _ metric: Metric, _ histogram: DurationHistogram, _ labels: Labels = []
     ) {
         var count = 0
-        for (bound, bucket) in zip(LatencyHistogram.boundTexts, histogram.counts) {
+        for (bound, bucket) in zip(DurationHistogram.prometheusLabels, histogram.counts) {
             count += bucket
             addLine(metric, "_bucket", labels + [("le", bound)], "\(count)")
         }
-        addLine(metric, "_sum", labels, Self.text(of: Double(histogram.nanoseconds) / 1e9))
+        addLine(metric, "_sum", labels, Self.text(of: Double(histogram.sum.nanoseconds) / 1e9))
         addLine(metric, "_count", labels, "\(count)")
     }
 

@@ -116,7 +116,7 @@ import Testing
         #expect(speed.toHere.bytesPerSecond == 1_000)
         #expect(speed.fromHere.bytesPerSecond == Int64(CopyPace.first))
         speed.fromHere.settle(nil, copied: CopyPace.first)
-        speed.adapt(to: WaitCounts())
+        speed.adapt(to: DurationHistogram.writeLatencies)
         #expect(speed.toHere.bytesPerSecond == 1_000)
         #expect(speed.fromHere.bytesPerSecond == 2 * Int64(CopyPace.first))
         speed.limit(toHere: nil, fromHere: nil)
@@ -124,7 +124,7 @@ import Testing
     }
 
     @Test func theLongestWaitsAreKnownToWithinAQuarter() {
-        var counts = WaitCounts()
+        var counts = DurationHistogram.writeLatencies
         #expect(counts.p99 == nil)
         counts.add(.milliseconds(7))
         for microseconds in [3, 9, 250, 7_000, 1_000_000, 80_000_000] {
@@ -136,6 +136,6 @@ import Testing
             #expect(wait <= .microseconds(microseconds * 5 / 4 + 1), "\(microseconds)")
         }
         counts += counts
-        #expect(counts.total == 2)
+        #expect(counts.count == 2)
     }
 }

@@ -35,14 +35,12 @@ internal import Testing
     }
 
     @Test func pausesDoubleUpToTheLimit() {
-        let seed = UInt64.random(in: 0 ... .max)
-        var generator = SeededGenerator(seed: seed)
-        let backoff = Backoff(initial: .milliseconds(10), limit: .milliseconds(200))
+        let backoff = Backoff.jittered(initial: .milliseconds(10), limit: .milliseconds(200))
         let full = [10, 20, 40, 80, 160, 200, 200].map { Duration.milliseconds($0) }
         for (failures, limit) in zip(1..., full) {
-            let pause = backoff.pause(after: failures, using: &generator)
-            #expect(pause <= limit && pause >= limit * 4 / 5, "seed \(seed)")
+            let pause = backoff.pause(after: failures)
+            #expect(pause <= limit && pause >= limit * 4 / 5)
         }
-        #expect(backoff.pause(after: .max, using: &generator) <= .milliseconds(200))
+        #expect(backoff.pause(after: .max) <= .milliseconds(200))
     }
 }

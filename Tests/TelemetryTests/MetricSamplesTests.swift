@@ -40,7 +40,7 @@ struct MetricSamplesTests {
     }
 
     @Test func aHistogramCountsEachTimeInItsStepAndInAllAbove() {
-        var histogram = LatencyHistogram()
+        var histogram = DurationHistogram.prometheus
         for time in [Duration.microseconds(100), .microseconds(101), .seconds(31)] {
             histogram.add(time)
         }

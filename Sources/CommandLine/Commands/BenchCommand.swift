@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Glibc
 import Millrace
 
@@ -134,7 +135,7 @@ struct BenchReport {
         }
     }
 
-    mutating func add(_ latencies: LatencyHistogram, prefix: String = "") {
+    mutating func add(_ latencies: DurationHistogram, prefix: String = "") {
         for (name, percentile) in [("p50", 50.0), ("p99", 99), ("p99.9", 99.9), ("max", 100)] {
             add(
                 prefix + name + "Ms", "Latency \(name)",

@@ -117,7 +117,7 @@ struct BenchGroupsCommand: AsyncParsableCommand {
 
     private func commit(
         _ members: ArraySlice<Consumer>, _ topic: String
-    ) async throws -> LatencyHistogram {
+    ) async throws -> DurationHistogram {
         let latencies = SharedLatencies()
         let end = SystemClock.now + .seconds(seconds)
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -128,7 +128,7 @@ struct BenchGroupsCommand: AsyncParsableCommand {
                         try await member.commit([
                             GroupOffset(topic: topic, partition: 0, offset: 0)
                         ])
-                        latencies.histogram.withLock { $0.record(SystemClock.now - begin) }
+                        latencies.histogram.withLock { $0.add(SystemClock.now - begin) }
                     }
                 }
             }
@@ -139,5 +139,5 @@ struct BenchGroupsCommand: AsyncParsableCommand {
 }
 
 private final class SharedLatencies: Sendable {
-    let histogram = Mutex(LatencyHistogram())
+    let histogram = Mutex(DurationHistogram.benchmark)
 }

@@ -1,27 +1,18 @@
 import ArgumentParser
 import Essentials
 import Glibc
-import Histogram
 import Millrace
 import NIOCore
 import Synchronization
 
-/// Latencies from a microsecond to ten minutes, to three digits.
-struct LatencyHistogram: Sendable {
-    private var histogram = Histogram<UInt64>(
-        highestTrackableValue: 600_000_000, numberOfSignificantValueDigits: .three)
-
-    var count: UInt64 { histogram.totalCount }
-
-    mutating func record(_ time: Duration) {
-        let (seconds, attoseconds) = time.components
-        let microseconds = seconds * 1_000_000 + attoseconds / 1_000_000_000_000
-        _ = histogram.record(UInt64(clamping: min(max(microseconds, 1), 600_000_000)))
-    }
+extension DurationHistogram {
+    /// An empty histogram for latencies from a microsecond to ten minutes, to three significant digits.
+    static let benchmark = DurationHistogram(bucketsPerDoubling: 1_024, limit: .seconds(600))
 
     func milliseconds(atPercentile percentile: Double) -> Double {
-        guard histogram.totalCount > 0 else { return 0 }
-        return Double(histogram.valueAtPercentile(percentile)) / 1000
+        // `nextDown` keeps a rounding error from raising the rank by one.
+        let rank = Int((percentile.nextDown * Double(count) / 100).rounded(.up))
+        return Double(bound(atRank: rank).nanoseconds / 1_000) / 1_000
     }
 }
 
@@ -85,7 +76,7 @@ struct BenchLatencyCommand: Benchmark {
                 report.add("size", "Value size", size, unit: " bytes")
                 report.add("measures", "Measures", endToEnd ? "end to end" : "acknowledgement")
                 if !endToEnd { report.add("rate", "Rate", rate, unit: " records/s") }
-                report.add("records", "Records", Int(latencies.count))
+                report.add("records", "Records", latencies.count)
                 report.add("failed", "Failed", failed)
                 report.add(latencies)
                 report.add(used, bytes: 0)
@@ -97,7 +88,7 @@ struct BenchLatencyCommand: Benchmark {
     /// Latencies of acknowledgements, from the times at which the records were due.
     private func measureAcknowledgements(
         _ client: MillraceClient, _ topic: TopicDescription
-    ) async throws -> (LatencyHistogram, failed: Int) {
+    ) async throws -> (DurationHistogram, failed: Int) {
         let producer = try Producer(client: client, configuration: batches.configuration)
         let name = topic.name
         try await producer.waitUntilReady(for: name)
@@ -116,7 +107,7 @@ struct BenchLatencyCommand: Benchmark {
                     let latency = SystemClock.now - due
                     shared.state.withLock { state in
                         switch result {
-                        case .success: state.latencies.record(latency)
+                        case .success: state.latencies.add(latency)
                         case .failure: state.failed += 1
                         }
                     }
@@ -131,13 +122,13 @@ struct BenchLatencyCommand: Benchmark {
 
     /// What the sender shares with the completions, which run on the client's event loop.
     private final class SharedResults: Sendable {
-        let state = Mutex((latencies: LatencyHistogram(), failed: 0))
+        let state = Mutex((latencies: DurationHistogram.benchmark, failed: 0))
     }
 
     /// Latencies from `send` to a consumer that waits for the record, one at a time.
     private func measureEndToEnd(
         _ client: MillraceClient, _ topic: TopicDescription
-    ) async throws -> (LatencyHistogram, failed: Int) {
+    ) async throws -> (DurationHistogram, failed: Int) {
         let producer = try Producer(client: client, configuration: batches.configuration)
         let sent = try await producer.send(
             ProducerRecord(topic: topic.name, partition: 0, value: "first"))
@@ -148,7 +139,7 @@ struct BenchLatencyCommand: Benchmark {
                     topic: topic.name, partition: 0, start: .offset(sent.offset + 1))
             ])
         var iterator = consumer.makeAsyncIterator()
-        var latencies = LatencyHistogram()
+        var latencies = DurationHistogram.benchmark
         var payload = BenchPayload(size: size)
         let start = SystemClock.now
         let end = start + .seconds(warmup + seconds)
@@ -159,7 +150,7 @@ struct BenchLatencyCommand: Benchmark {
                 try producer.enqueue(topic: topic.name, partition: 0, value: $0)
             }
             guard isAccepted, try await iterator.next() != nil else { break }
-            if begin >= start + .seconds(warmup) { latencies.record(SystemClock.now - begin) }
+            if begin >= start + .seconds(warmup) { latencies.add(SystemClock.now - begin) }
         }
         await consumer.close()
         await producer.close()

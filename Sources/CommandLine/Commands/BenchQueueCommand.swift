@@ -63,11 +63,11 @@ struct BenchQueueCommand: AsyncParsableCommand {
             try await producer.submit(record)
         }
         await producer.close()
-        let lateness = Mutex(LatencyHistogram())
+        let lateness = Mutex(DurationHistogram.benchmark)
         try await work(200, of: topic, in: group, client) { record in
             guard let due = record.headers.first?.value.flatMap({ Int64(String(buffer: $0)) })
             else { return }
-            lateness.withLock { $0.record(.milliseconds(SystemClock.unixMilliseconds - due)) }
+            lateness.withLock { $0.add(.milliseconds(SystemClock.unixMilliseconds - due)) }
         }
         report.add(lateness.withLock { $0 }, prefix: "lateness")
         report.print(output.output)

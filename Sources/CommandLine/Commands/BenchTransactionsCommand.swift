@@ -72,13 +72,13 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
         }
         await plain.close()
 
-        var latencies = LatencyHistogram()
+        var latencies = DurationHistogram.benchmark
         let count = try await repeating(for: .seconds(rounds)) {
             let written = try await producer.transaction { transaction in
                 try await transaction.send(record)
                 return SystemClock.now
             }
-            latencies.record(SystemClock.now - written)
+            latencies.add(SystemClock.now - written)
         }
         func median(_ values: [Double]) -> Double { values.sorted()[values.count / 2] }
         var report = BenchReport()

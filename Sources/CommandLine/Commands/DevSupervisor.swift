@@ -159,8 +159,8 @@ struct DevSupervisor {
         let attempts = restarts[node.id, default: 0]
         restarts[node.id] = attempts + 1
         // 0.1 s at first, doubling to 12.8 s, so that a node that can't run is not started without pause.
-        events.yield(
-            .startAgain(node: node.id), after: .milliseconds(100 << min(attempts, 7)))
+        let backoff = Backoff(initial: .milliseconds(100), limit: .milliseconds(12_800))
+        events.yield(.startAgain(node: node.id), after: backoff.pause(after: attempts + 1))
     }
 
     private mutating func start(_ node: DevPlan.Node) throws(CommandFailure) {

@@ -1,6 +1,7 @@
 import Essentials
 import Glibc
 import Millrace
+import Storage
 import Synchronization
 
 /// What has become of the records of a bulk sender.
@@ -126,7 +127,7 @@ final class ProduceProgress: Sendable {
     ///
     /// This has a thread of its own, because waiting for input blocks one of the few threads that run tasks.
     func watch(_ notice: WaitingNotice) {
-        detachThread { [self] in
+        SystemThread.detach(name: "progress") { [self] in
             var finished = -1
             while !hasReported.load(ordering: .relaxed) {
                 usleep(500_000)

@@ -10,7 +10,7 @@ final class WaitingNotice: Sendable {
         var seenAt: MonotonicTime?
         var said: String?
         var saidAt: MonotonicTime?
-        var throttleSaidAt: MonotonicTime?
+        var throttleNotices = TokenBucket()
     }
 
     /// Failures that last shorter than this, as when a leader moves, are not reported.
@@ -37,11 +37,7 @@ final class WaitingNotice: Sendable {
     /// Says now and then that a quota slows the command.
     func throttled(_ note: String) {
         let isDue = state.withLock { state in
-            if let last = state.throttleSaidAt, SystemClock.now - last < Self.repetition {
-                return false
-            }
-            state.throttleSaidAt = SystemClock.now
-            return true
+            state.throttleNotices.admit(oncePer: Self.repetition, now: SystemClock.now)
         }
         if isDue { printError("millrace: slowed by a quota: waited \(note)") }
     }

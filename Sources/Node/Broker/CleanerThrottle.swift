@@ -6,8 +6,7 @@ import Synchronization
 /// threads.
 final class CleanerThrottle: Sendable {
     private let bytesPerSecond: Int64?
-    /// The time from which on more may be read or written.
-    private let free = Mutex(MonotonicTime.zero)
+    private let bucket = Mutex(TokenBucket())
     private let stopping = Atomic<Bool>(false)
 
     init(bytesPerSecond: Int64?) {
@@ -22,15 +21,11 @@ final class CleanerThrottle: Sendable {
     }
 
     /// When `bytes` may be read or written that are asked for at `now`.
-    func reserve(_ bytes: Int, now: MonotonicTime) -> MonotonicTime {
+    private func reserve(_ bytes: Int, now: MonotonicTime) -> MonotonicTime {
         guard let bytesPerSecond else { return now }
         let time = Duration.nanoseconds(
             Int64((Double(bytes) / Double(bytesPerSecond) * 1e9).rounded()))
-        return free.withLock { free in
-            let start = max(free, now)
-            free = start + time
-            return start
-        }
+        return bucket.withLock { $0.take(time, now: now) }
     }
 
     /// Waits until `bytes` may be read or written, or until `stop`.
@@ -41,7 +36,7 @@ final class CleanerThrottle: Sendable {
     /// Waits, after `bytes` were read or written, as long as that takes at the rate, or until `stop`.
     func wait(after bytes: Int) {
         _ = reserve(bytes, now: SystemClock.now)
-        wait(until: free.withLock { $0 })
+        wait(until: bucket.withLock { $0.fullAt })
     }
 
     /// Waits for `duration`, or until `stop`.

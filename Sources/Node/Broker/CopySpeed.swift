@@ -9,7 +9,7 @@ final class CopySpeed: Sendable {
         var limits: (toHere: Int64?, fromHere: Int64?) = (nil, nil)
         var pace = CopyPace()
         /// How long clients' writes have taken since the pace was last told.
-        var waits = WaitCounts()
+        var waits = DurationHistogram.writeLatencies
         var seconds = 0
         /// What both throttles had counted then.
         var counted = [CopyThrottle.Count(), CopyThrottle.Count()]
@@ -36,11 +36,11 @@ final class CopySpeed: Sendable {
     }
 
     /// Called each second with how long clients' writes have taken since.
-    func adapt(to waits: WaitCounts) {
+    func adapt(to waits: DurationHistogram) {
         state.withLock { state in
             state.waits += waits
             state.seconds += 1
-            let total = state.waits.total
+            let total = state.waits.count
             guard total == 0 || total >= Self.enoughWrites || state.seconds >= Self.enoughSeconds
             else { return }
             let now = [toHere.count, fromHere.count]
@@ -51,7 +51,7 @@ final class CopySpeed: Sendable {
                 if (count.outrun - before.outrun) * 2 > copied { report.isOutrun = true }
             }
             state.counted = now
-            state.waits = WaitCounts()
+            state.waits = DurationHistogram.writeLatencies
             state.seconds = 0
             state.pace.note(report)
             apply(state)
@@ -62,5 +62,17 @@ final class CopySpeed: Sendable {
         let pace = Int64(state.pace.bytesPerSecond)
         toHere.bytesPerSecond = state.limits.toHere ?? pace
         fromHere.bytesPerSecond = state.limits.fromHere ?? pace
+    }
+}
+
+extension DurationHistogram {
+    /// An empty histogram that is accurate to a quarter, and small enough to keep for every event loop.
+    static let writeLatencies = DurationHistogram(bucketsPerDoubling: 4, limit: .seconds(8_000))
+
+    /// The exclusive bound of the 99th percentile, ignoring at least the longest of several durations; `nil` if empty.
+    var p99: Duration? {
+        let count = count
+        guard count > 0 else { return nil }
+        return bound(atRank: max(1, count - max(1, count / 100))) + .nanoseconds(1)
     }
 }

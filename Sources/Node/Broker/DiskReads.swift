@@ -1,6 +1,5 @@
 import DequeModule
 import NIOCore
-import NIOPosix
 import Storage
 import Synchronization
 
@@ -28,18 +27,15 @@ final class DiskReads: Sendable {
         var waiting: [ObjectIdentifier: Deque<Job>] = [:]
         /// The partitions that have reads waiting, in the order of their turns.
         var turns = Deque<ObjectIdentifier>()
-        var idleThreads: Int
-        var isStarted = false
         var isStopped = false
     }
 
-    private let pool: NIOThreadPool
+    private let pool: WorkerPool
     // A lock, because event loops hand in what threads take out; held for that only.
-    private let state: Mutex<State>
+    private let state = Mutex(State())
 
     init(threads: Int = 4) {
-        pool = NIOThreadPool(numberOfThreads: threads)
-        state = Mutex(State(idleThreads: threads))
+        pool = WorkerPool(name: "disk-read", threads: threads)
     }
 
     /// Performs `read` and calls `completion` with the outcome on `eventLoop`, unless it is cancelled, or
@@ -53,54 +49,35 @@ final class DiskReads: Sendable {
             let outcome = read.perform()
             eventLoop.execute { completion(outcome) }
         }
-        let needsThread = state.withLock { state in
-            guard !state.isStopped else { return false }
-            if !state.isStarted {
-                // Many brokers never need them.
-                state.isStarted = true
-                pool.start()
-            }
+        state.withLock { state in
+            guard !state.isStopped else { return }
             let isFirst = state.waiting[partition] == nil
             state.waiting[partition, default: Deque()].append(job)
             if isFirst { state.turns.append(partition) }
-            guard state.idleThreads > 0 else { return false }
-            state.idleThreads -= 1
-            return true
         }
-        if needsThread {
-            pool.submit { poolState in
-                if case .active = poolState { self.work() }
-            }
+        // One pool job per read, but each takes the read whose turn it is.
+        pool.run { [self] in
+            if let job = next(), !job.ticket.isCancelled { job.body() }
         }
         return ticket
     }
 
     /// Ends the threads, each after the read that it is at.
     func stop() async {
-        let isStarted = state.withLock { state in
+        state.withLock { state in
             state.waiting = [:]
             state.turns = []
             state.isStopped = true
-            return state.isStarted
         }
-        if isStarted { try? await pool.shutdownGracefully() }
+        await pool.shutdown()
     }
 
-    private func work() {
-        while let job = next() {
-            if !job.ticket.isCancelled { job.body() }
-        }
-    }
-
-    /// The next read, of the partition whose turn it is; without one the thread is idle.
+    /// Removes the next read of the partition whose turn it is.
     private func next() -> Job? {
         state.withLock { state in
             guard let partition = state.turns.popFirst(),
                 var jobs = state.waiting.removeValue(forKey: partition), let job = jobs.popFirst()
-            else {
-                state.idleThreads += 1
-                return nil
-            }
+            else { return nil }
             if !jobs.isEmpty {
                 state.waiting[partition] = jobs
                 state.turns.append(partition)

@@ -2,7 +2,6 @@ import Configuration
 import Essentials
 import Logging
 import NIOCore
-import NIOPosix
 import Storage
 import Synchronization
 
@@ -34,7 +33,7 @@ final class LogCleaner: @unchecked Sendable {
     private let wallClock: @Sendable () -> Int64
     private let controlLoop: any EventLoop
     private let logger: Logger
-    private let pool: NIOThreadPool
+    private let pool: WorkerPool
     private let throttle: CleanerThrottle
     private let state = Mutex(State())
     private var timer: RepeatedTask?
@@ -44,15 +43,15 @@ final class LogCleaner: @unchecked Sendable {
         var status = CleanerStatus()
         /// A round is under way.
         var isBusy = false
-        /// The logs whose last compaction failed: the finding, and when and after which delay it is retried.
-        var failures: [TopicPartition: (finding: String, retryAt: MonotonicTime, delay: Duration)] =
+        /// The logs whose last compaction failed: the finding, when it is retried, and how often it has failed.
+        var failures: [TopicPartition: (finding: String, retryAt: MonotonicTime, count: Int)] =
             [:]
         /// When the round began, or last read or wrote anything.
         var progressedAt = MonotonicTime.zero
     }
 
     init(
-        options: Options, shards: [ReplicaShard], controlLoop: any EventLoop,
+        options: Options, shards: [ReplicaShard], controlLoop: any EventLoop, pool: WorkerPool,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
         self.options = options
@@ -60,7 +59,7 @@ final class LogCleaner: @unchecked Sendable {
         self.wallClock = wallClock
         self.controlLoop = controlLoop
         self.logger = logger
-        pool = NIOThreadPool(numberOfThreads: max(1, options.threads))
+        self.pool = pool
         throttle = CleanerThrottle(bytesPerSecond: options.maxBytesPerSecond)
     }
 
@@ -68,6 +67,8 @@ final class LogCleaner: @unchecked Sendable {
 
     /// A round that neither reads nor writes for this long is stuck.
     private static let maxStall = Duration.seconds(60)
+    /// Starts low, because a disk that was full for a moment should not stop compaction for minutes.
+    private static let retryBackoff = Backoff(initial: .seconds(10), limit: .seconds(300))
 
     /// What keeps logs from being compacted, each in a sentence with the next step.
     func problems(now: MonotonicTime) -> [String] {
@@ -83,7 +84,6 @@ final class LogCleaner: @unchecked Sendable {
 
     func start() {
         guard options.isEnabled else { return }
-        pool.start()
         let interval = TimeAmount.nanoseconds(options.backoff.nanoseconds)
         controlLoop.execute { [self] in
             guard !isStopped else { return }
@@ -93,9 +93,7 @@ final class LogCleaner: @unchecked Sendable {
         }
     }
 
-    /// Ends the work; no log is compacted any more when this returns.
-    ///
-    /// To be called before the logs are closed, and while their event loops still run.
+    /// Aborts running compactions and starts no more; shut down the pool to wait for them.
     func stop() async {
         throttle.stop()
         await withCheckedContinuation { continuation in
@@ -106,7 +104,6 @@ final class LogCleaner: @unchecked Sendable {
                 continuation.resume()
             }
         }
-        if options.isEnabled { try? await pool.shutdownGracefully() }
     }
 
     // MARK: Rounds
@@ -127,12 +124,12 @@ final class LogCleaner: @unchecked Sendable {
         }
         EventLoopFuture.whenAllSucceed(found, on: controlLoop).whenComplete { [self] result in
             let candidates = (try? result.get())?.flatMap { $0 } ?? []
-            onPool { [self] in
+            pool.run { [self] in
                 let due = due(candidates, wallClock: wallClock)
                 let queue = CleanerQueue(due, workers: min(due.count, options.threads))
                 guard !due.isEmpty else { return endRound() }
                 for _ in 0..<queue.workers {
-                    onPool { [self] in
+                    pool.run { [self] in
                         while !throttle.isStopping, let candidate = queue.next() {
                             clean(candidate)
                         }
@@ -145,16 +142,6 @@ final class LogCleaner: @unchecked Sendable {
 
     private func endRound() {
         state.withLock { $0.isBusy = false }
-    }
-
-    private func onPool(_ body: @escaping @Sendable () -> Void) {
-        pool.submit { state in
-            switch state {
-            case .active: body()
-            // The broker stops.
-            case .cancelled: break
-            }
-        }
     }
 
     /// What of `candidates` is to be done, the most urgent first.
@@ -259,14 +246,14 @@ final class LogCleaner: @unchecked Sendable {
             return
         }
         state.withLock { state in
-            // A disk that was full for a moment should not stop compaction for minutes.
-            let delay = min(
-                state.failures[replica.id].map { $0.delay * 2 } ?? .seconds(10), .seconds(300))
+            let count = (state.failures[replica.id]?.count ?? 0) + 1
             state.status.failedRuns += 1
             let finding =
                 "\(replica.name) cannot be compacted, and grows: \(error); this is retried at least every five "
                 + "minutes, and `millrace log verify` checks the files of a stopped broker"
-            state.failures[replica.id] = (finding, SystemClock.now + delay, delay)
+            state.failures[replica.id] = (
+                finding, SystemClock.now + Self.retryBackoff.pause(after: count), count
+            )
         }
         logger.error(
             "can't compact a log; retrying",

@@ -1,6 +1,5 @@
 import Essentials
 import NIOCore
-import NIOPosix
 import Storage
 
 /// Reads the closed segments of all logs of the broker, one after the other and then again, since nobody may have
@@ -29,7 +28,6 @@ final class LogScrubber: Sendable {
     private let options: Options
     private let shards: [ReplicaShard]
     private let disks: ReplicaDisks
-    private let pool = NIOThreadPool(numberOfThreads: 1)
     private let throttle: CleanerThrottle
 
     private static let placeFile = ".scrub-position"
@@ -42,21 +40,13 @@ final class LogScrubber: Sendable {
         throttle = CleanerThrottle(bytesPerSecond: options.maxBytesPerSecond)
     }
 
-    func start() {
-        guard options.maxBytesPerSecond > 0 else { return }
-        pool.start()
-        pool.submit { [self] state in
-            if case .active = state { run() }
-        }
+    /// Occupies a thread of `pool` until `stop`.
+    func start(on pool: WorkerPool) {
+        if options.maxBytesPerSecond > 0 { pool.run { self.run() } }
     }
 
-    /// Ends the work; nothing is read any more when this returns.
-    ///
-    /// To be called before the logs are closed, and while their event loops still run.
-    func stop() async {
-        throttle.stop()
-        if options.maxBytesPerSecond > 0 { try? await pool.shutdownGracefully() }
-    }
+    /// Aborts the scrubbing; shut down the pool to wait for it.
+    func stop() { throttle.stop() }
 
     // MARK: On its thread
 

@@ -1,8 +1,8 @@
 import DequeModule
 import Essentials
 import NIOCore
-import NIOPosix
 import Port
+import Storage
 import Synchronization
 
 /// Threads for work on records whose cost the size of a request does not tell: unpacking, compressing, and
@@ -46,20 +46,17 @@ final class RecordWorkers: Sendable {
         /// The connections of which something waits and nothing runs, in the order of their turns.
         var turns = Deque<ObjectIdentifier>()
         var running = 0
-        var isStarted = false
         var isStopped = false
     }
 
     private let memory: MemoryAccount
-    private let threads: Int
-    private let pool: NIOThreadPool
+    private let pool: WorkerPool
     // A lock, because event loops hand in what threads take out; held for that only.
     private let state = Mutex(State())
 
     init(memory: MemoryBudget, threads: Int = max(2, System.coreCount / 2)) {
         self.memory = memory.makeInternalAccount()
-        self.threads = threads
-        pool = NIOThreadPool(numberOfThreads: threads)
+        pool = WorkerPool(name: "record-worker", threads: threads)
     }
 
     /// The most memory that a piece of work may take.
@@ -85,11 +82,6 @@ final class RecordWorkers: Sendable {
         }
         let isStopped = state.withLock { state in
             if state.isStopped { return true }
-            if !state.isStarted {
-                // Many brokers never need them.
-                state.isStarted = true
-                pool.start()
-            }
             if state.waiting[connection] == nil { state.turns.append(connection) }
             state.waiting[connection, default: Deque()].append(job)
             return false
@@ -104,23 +96,23 @@ final class RecordWorkers: Sendable {
 
     /// Ends the threads, each after the work that it is at.
     func stop() async {
-        let (isStarted, left) = state.withLock { state in
+        let left = state.withLock { state in
             defer {
                 state.waiting = [:]
                 state.turns = []
                 state.isStopped = true
             }
-            return (state.isStarted, state.waiting.values.flatMap { $0 })
+            return state.waiting.values.flatMap { $0 }
         }
         for job in left { job.giveUp() }
-        if isStarted { try? await pool.shutdownGracefully() }
+        await pool.shutdown()
     }
 
     /// Begins as much as there are threads and memory for.
     private func startWork() {
         while let job = next() {
-            pool.submit { [self] poolState in
-                if case .active = poolState, let work = job.ticket.take() {
+            pool.submit { [self] isStopping in
+                if !isStopping, let work = job.ticket.take() {
                     work()
                 } else {
                     job.giveUp()
@@ -132,7 +124,7 @@ final class RecordWorkers: Sendable {
 
     private func next() -> Job? {
         state.withLock { state in
-            guard state.running < threads, let connection = state.turns.first,
+            guard state.running < pool.threadCount, let connection = state.turns.first,
                 let job = state.waiting[connection]?.first
             else { return nil }
             // Alone it may go above the limit: nothing else could make room for it.

@@ -17,7 +17,8 @@ final class ReplicaDisk: Sendable {
     /// How many attempts to reopen the directory have led up to this one; 0 at the start.
     let reopeningAttempts: Int
     let reads: DiskReads
-    let threads: DiskThreads
+    /// Runs the I/O other than reads and syncs, so that a hung disk does not block other disks.
+    let threads: WorkerPool
     let removals = ReplicaRemovals()
     private let reserve: SpaceReserve
     private let full = Atomic<Bool>(false)
@@ -38,7 +39,7 @@ final class ReplicaDisk: Sendable {
         self.properties = properties
         self.reopeningAttempts = reopeningAttempts
         reads = failed?.reads ?? DiskReads()
-        threads = failed?.threads ?? DiskThreads()
+        threads = failed?.threads ?? WorkerPool(name: "disk-io", threads: 2)
         reserve = SpaceReserve(in: directory)
         // Without a volume the flusher syncs each log on its own, which is always correct.
         flusher = LogFlusher(

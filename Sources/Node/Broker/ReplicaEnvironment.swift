@@ -1,7 +1,7 @@
 import Essentials
 import Logging
-import NIOPosix
 import Port
+import Storage
 
 /// What every replica of a broker shares; immutable.
 final class ReplicaEnvironment: Sendable {
@@ -23,13 +23,13 @@ final class ReplicaEnvironment: Sendable {
     let producerExpiration: Duration
     let limits: StateLimits
     let logger: Logger
-    private let pool: NIOThreadPool
+    private let pool: WorkerPool
 
     init(
         nodeID: NodeID, copySpeed: CopySpeed, fetchers: ReplicaFetchers,
         proposals: ReplicaProposals,
         reports: ReplicaReports, memory: MemoryBudget, workers: RecordWorkers,
-        pool: NIOThreadPool, producerExpiration: Duration, limits: StateLimits,
+        pool: WorkerPool, producerExpiration: Duration, limits: StateLimits,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
         self.memory = memory
@@ -50,14 +50,8 @@ final class ReplicaEnvironment: Sendable {
         SystemClock.unixMilliseconds
     }
 
-    /// Runs `body` on a storage thread, unless the broker stops first.
+    /// Runs `body` on a storage thread, unless the broker stops first; the next start finds what was not done.
     func onPool(_ body: @escaping @Sendable () -> Void) {
-        pool.submit { state in
-            switch state {
-            case .active: body()
-            // The broker stops, and the next start finds what was not done.
-            case .cancelled: break
-            }
-        }
+        pool.run(body)
     }
 }

@@ -213,7 +213,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     private static func pause(
         _ first: Duration, after failures: Int, limit: Duration
     ) -> Duration {
-        min(first * (1 << min(failures, 10)), limit)
+        Backoff(initial: first, limit: limit).pause(after: failures + 1)
     }
 
     /// Tells a leader that may hear nothing else that this broker is there, and that what it told still holds.

@@ -1,3 +1,4 @@
+import Essentials
 import NIOCore
 
 extension ReplicaManager {
@@ -10,13 +11,13 @@ extension ReplicaManager {
             ) { [unowned self] _ in
                 let waits = shards.map { shard in
                     shard.eventLoop.submit {
-                        defer { shard.writeWaits = WaitCounts() }
+                        defer { shard.writeWaits = DurationHistogram.writeLatencies }
                         return shard.writeWaits
                     }
                 }
                 let copySpeed = environment.copySpeed
                 EventLoopFuture.whenAllSucceed(waits, on: controlLoop).whenSuccess { waits in
-                    copySpeed.adapt(to: waits.reduce(into: WaitCounts(), +=))
+                    copySpeed.adapt(to: waits.reduce(into: DurationHistogram.writeLatencies, +=))
                 }
             }
         }

@@ -8,7 +8,7 @@ extension ReplicaManager {
     /// A directory that fails again within this time is reopened after a longer pause, so that a dying disk does
     /// not move leaders every second.
     private static let stableTime = Duration.seconds(600)
-    private static let maxReopeningPause: Int64 = 30
+    private static let reopeningBackoff = Backoff(initial: .seconds(1), limit: .seconds(30))
 
     /// Takes every replica on a log directory that has failed out of service, until it is reopened; any thread.
     func diskFailed(_ disk: ReplicaDisk, _ error: LogError) {
@@ -22,8 +22,8 @@ extension ReplicaManager {
     }
 
     private func reopenLater(_ disk: ReplicaDisk, attempts: Int) {
-        let pause = min(Self.maxReopeningPause, Int64(1) << min(attempts, 5))
-        controlLoop.scheduleTask(in: .seconds(pause)) { [weak self] in
+        let pause = Self.reopeningBackoff.pause(after: attempts + 1)
+        controlLoop.scheduleTask(in: TimeAmount(pause)) { [weak self] in
             self?.reopen(disk, attempts: attempts + 1)
         }
     }

@@ -3,7 +3,6 @@ import Controller
 import Essentials
 import Logging
 import NIOCore
-import NIOPosix
 import Replication
 import Storage
 
@@ -42,7 +41,7 @@ extension ReplicaManager {
                     isAwaited: awaitedOpenings.contains(replica.id), recovery: recovery))
         }
         let threads = waitingOpenings.add(
-            waiting, isUrgent: isUrgent, maxThreads: max(1, options.storageThreads))
+            waiting, isUrgent: isUrgent, maxThreads: pools.storage.threadCount)
         for _ in 0..<threads { onPool { [self] in openSome() } }
     }
 
@@ -203,7 +202,7 @@ extension ReplicaManager {
 
     /// How long to wait before something is tried again that failed so often: seconds, and more each time.
     static func pause(after failures: Int) -> TimeAmount {
-        .seconds(min(10, 1 << min(max(0, failures - 1), 4)))
+        TimeAmount(Backoff(initial: .seconds(1), limit: .seconds(10)).pause(after: failures))
     }
 
     // MARK: Removing
@@ -321,7 +320,10 @@ extension ReplicaManager {
         moves.stop()
         environment.fetchers.close()
         await cleaner.stop()
-        await scrubber.stop()
+        scrubber.stop()
+        // Both use the logs and their event loops, so they must finish before the logs are closed.
+        await pools.cleaner.shutdown()
+        await pools.scrubber.shutdown()
         await withCheckedContinuation { continuation in
             controlLoop.execute { [self] in
                 environment.reports.close()
@@ -337,17 +339,14 @@ extension ReplicaManager {
         await close(logs)
         // Logs that are still being opened or deleted are closed before their directories are.
         await openings.ended()
-        await moves.ended()
-        for disk in disks.disks { await disk.threads.stop() }
-        await withCheckedContinuation { continuation in
-            pool.submit { [self] _ in
-                disks.close(clean: true, brokerEpoch: brokerEpoch)
-                continuation.resume()
-            }
+        await pools.moves.shutdown()
+        for disk in disks.disks { await disk.threads.shutdown() }
+        await pools.storage.runAndWait { [self] in
+            disks.close(clean: true, brokerEpoch: brokerEpoch)
         }
         for disk in disks.disks { await disk.reads.stop() }
-        await environment.workers.stop()
-        try? await pool.shutdownGracefully()
+        await pools.records.stop()
+        await pools.storage.shutdown()
     }
 
     private func close(_ all: [(opened: OpenedLog, highWatermark: Offset)]) async {
@@ -355,19 +354,16 @@ extension ReplicaManager {
         let logs = all.filter { !$0.opened.disk.hasFailed }
         await flush(logs.map(\.opened))
         // Only now may high watermarks be noted in full: all below them is durable.
-        await withCheckedContinuation { continuation in
-            pool.submit { [self] _ in
-                for disk in disks.disks where !disk.hasFailed {
-                    var checkpoints: [String: LogCheckpoint] = [:]
-                    for (opened, highWatermark) in logs where opened.disk === disk {
-                        checkpoints[opened.log.folder] =
-                            opened.log.checkpoint(highWatermark: highWatermark)
-                    }
-                    attempt("write checkpoints", disk.directory.path) { () throws(LogError) in
-                        try disk.directory.checkpoint(checkpoints)
-                    }
+        await pools.storage.runAndWait { [self] in
+            for disk in disks.disks where !disk.hasFailed {
+                var checkpoints: [String: LogCheckpoint] = [:]
+                for (opened, highWatermark) in logs where opened.disk === disk {
+                    checkpoints[opened.log.folder] =
+                        opened.log.checkpoint(highWatermark: highWatermark)
                 }
-                continuation.resume()
+                attempt("write checkpoints", disk.directory.path) { () throws(LogError) in
+                    try disk.directory.checkpoint(checkpoints)
+                }
             }
         }
         await onPool(each: logs.map(\.opened)) { [self] opened in
@@ -400,16 +396,13 @@ extension ReplicaManager {
     private func onPool(
         each logs: [OpenedLog], _ body: @escaping @Sendable (OpenedLog) -> Void
     ) async {
-        let count = max(1, options.storageThreads)
+        let count = pools.storage.threadCount
         await withTaskGroup(of: Void.self) { group in
             for part in 0..<count {
-                group.addTask { [pool] in
-                    await withCheckedContinuation { continuation in
-                        pool.submit { _ in
-                            for index in stride(from: part, to: logs.count, by: count) {
-                                body(logs[index])
-                            }
-                            continuation.resume()
+                group.addTask { [pools] in
+                    await pools.storage.runAndWait {
+                        for index in stride(from: part, to: logs.count, by: count) {
+                            body(logs[index])
                         }
                     }
                 }

@@ -4,7 +4,6 @@ import HashTreeCollections
 import Logging
 import Metadata
 import NIOCore
-import NIOPosix
 import Records
 import RPC
 import Replication
@@ -22,7 +21,7 @@ final class ReplicaManager: @unchecked Sendable {
     let controlLoop: any EventLoop
     let shards: [ReplicaShard]
     let disks: ReplicaDisks
-    let pool: NIOThreadPool
+    let pools: BrokerPools
     let environment: ReplicaEnvironment
     let cleaner: LogCleaner
     let scrubber: LogScrubber
@@ -110,7 +109,7 @@ final class ReplicaManager: @unchecked Sendable {
             fileSystem: LimitedFileSystem(fileSystem, handles: FileHandles(limit: maxOpenFiles)),
             logger: logger)
         recoveryProgress = RecoveryProgress(logger: logger)
-        pool = NIOThreadPool(numberOfThreads: max(1, options.storageThreads))
+        pools = BrokerPools(options)
         let measuredTopics = MeasuredNames(limit: options.node.maxMeasuredTopics)
         shards = eventLoops.map {
             ReplicaShard(
@@ -118,7 +117,7 @@ final class ReplicaManager: @unchecked Sendable {
                 maxWriteWait: options.node.maxWriteWait, measuredTopics: measuredTopics)
         }
         cleaner = LogCleaner(
-            options: options.cleaner, shards: shards, controlLoop: controlLoop,
+            options: options.cleaner, shards: shards, controlLoop: controlLoop, pool: pools.cleaner,
             wallClock: options.wallClock, logger: logger)
         scrubber = LogScrubber(options: options.scrubber, shards: shards, disks: disks)
         let currentEpoch: @Sendable () -> BrokerEpoch = { brokerEpoch.value.withLock { $0 } }
@@ -145,18 +144,17 @@ final class ReplicaManager: @unchecked Sendable {
                     replica?.eventLoop.execute { replica?.handle(.damageKnown) }
                 }, logger: logger),
             memory: options.memory,
-            workers: RecordWorkers(memory: options.memory), pool: pool,
+            workers: pools.records, pool: pools.storage,
             producerExpiration: options.node.producerIDExpiration,
             limits: StateLimits(options.node, onRefusal: options.onLimitRefusal),
             wallClock: options.wallClock, logger: logger)
-        pool.start()
         for shard in shards { shard.eventLoop.execute { shard.start() } }
         startCheckpoints()
         startRetention()
         startRoomChecks()
         startCopySpeed()
         cleaner.start()
-        scrubber.start()
+        scrubber.start(on: pools.scrubber)
     }
 
     // MARK: Any thread

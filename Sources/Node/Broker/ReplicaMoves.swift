@@ -1,13 +1,12 @@
 import Essentials
 import Logging
 import NIOCore
-import NIOPosix
 import Storage
 import Synchronization
 
 /// The replicas that move from one log directory of this broker to another, one after the other.
 ///
-/// Any thread. The moves have a thread of their own, because copying takes long and is slowed down on purpose.
+/// Usable on any thread.
 final class ReplicaMoves: Sendable {
     /// One replica's move.
     final class Move: Sendable {
@@ -40,24 +39,15 @@ final class ReplicaMoves: Sendable {
     }
 
     private let state = Mutex(State())
-    private let pool = NIOThreadPool(numberOfThreads: 1)
-    private let isStarted = Mutex(false)
 
-    /// Begins a move, in place of an earlier one of the same replica; `body` makes it.
-    func begin(_ move: Move, _ body: @escaping @Sendable (Move) -> Void) {
+    /// Registers a move in place of an earlier one of the same replica, or returns `false` if the broker is stopping.
+    func begin(_ move: Move) -> Bool {
         let earlier = state.withLock { state -> Move? in
             guard !state.isStopping else { return move }
             return state.moves.updateValue(move, forKey: move.replica.id)
         }
         earlier?.cancel()
-        guard earlier !== move else { return }
-        isStarted.withLock { isStarted in
-            if !isStarted { pool.start() }
-            isStarted = true
-        }
-        pool.submit { state in
-            if case .active = state { body(move) }
-        }
+        return earlier !== move
     }
 
     /// Gives up a move that has not come to its end.
@@ -81,12 +71,6 @@ final class ReplicaMoves: Sendable {
         }
         for move in moves { move.cancel() }
     }
-
-    /// Returns once no move is under way any more.
-    func ended() async {
-        guard isStarted.withLock({ $0 }) else { return }
-        try? await pool.shutdownGracefully()
-    }
 }
 
 extension ReplicaManager {
@@ -100,7 +84,8 @@ extension ReplicaManager {
     /// - Parameter rate: the bytes a second; 0 for no limit.
     func move(_ replica: Replica, to target: ReplicaDisk, rate: Int) {
         let move = ReplicaMoves.Move(replica: replica, target: target, rate: rate)
-        moves.begin(move) { [self] move in
+        guard moves.begin(move) else { return }
+        pools.moves.run { [self] in
             do throws(LogError) {
                 try carryOut(move)
                 moves.ended(move)

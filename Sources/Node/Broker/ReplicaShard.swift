@@ -65,7 +65,7 @@ final class ReplicaShard: @unchecked Sendable {
     /// What clients do with the topics here, for metrics.
     let traffics: TopicTraffics
     /// How long clients have lately waited for the acknowledgement of what they wrote.
-    var writeWaits = WaitCounts()
+    var writeWaits = DurationHistogram.writeLatencies
     /// Those whose logs are flushed at the end of this turn of the loop.
     private var unflushed: [Replica] = []
     private var stallDetector = StallDetector()

@@ -2,7 +2,7 @@ internal import Configuration
 internal import Essentials
 internal import FoundationEssentials
 internal import Glibc
-internal import NIOPosix
+internal import Storage
 internal import Synchronization
 
 /// The audit log of `audit.log.file`: one JSON line for each event, written off the event loops; usable on any thread.
@@ -62,6 +62,7 @@ final class AuditFile: Sendable {
     private let path: String
     private let maxBytes: Int
     private let node: NodeID
+    private let writer = WorkerPool(name: "audit-log", threads: 1)
     // A lock, because events happen on all event loops.
     private let state = Mutex(State())
 
@@ -72,6 +73,8 @@ final class AuditFile: Sendable {
         maxBytes = configuration.auditLogMaxBytes
         node = configuration.nodeID
     }
+
+    deinit { writer.stop() }
 
     /// Creates the file, so that a wrong setting stops the node's start.
     func create() throws(Failure) {
@@ -214,7 +217,7 @@ final class AuditFile: Sendable {
             return state.queue
         }
         guard let batch else { return }
-        NIOThreadPool.singleton.submit { _ in
+        writer.run {
             var rest = batch[...]
             let error = self.append(&rest)
             self.state.withLock { state in

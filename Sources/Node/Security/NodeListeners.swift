@@ -67,13 +67,12 @@ struct NodeListeners: Sendable {
         _ what: String, _ logger: Logger, _ renew: @escaping @Sendable () async throws -> Void
     ) {
         let task = Task {
-            var nextWarning = SystemClock.now
+            var warnings = TokenBucket()
             while !Task.isCancelled {
                 do {
                     try await renew()
                 } catch {
-                    if SystemClock.now >= nextWarning {
-                        nextWarning = SystemClock.now + Self.pauseBetweenWarnings
+                    if warnings.admit(oncePer: Self.pauseBetweenWarnings, now: SystemClock.now) {
                         logger.warning(
                             "\(what) can't be renewed; earlier ones stay in use",
                             metadata: ["reason": "\(error)"])

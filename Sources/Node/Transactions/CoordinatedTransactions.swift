@@ -91,7 +91,8 @@ final class CoordinatedTransactions: CoordinatedState {
                         "a transaction can't end yet, trying again",
                         metadata: ["transactionalID": "\(id)", "error": "\(error)"])
                 }
-                log.after(.milliseconds(5 << min(failures, 7))) { [self] in
+                let backoff = Backoff(initial: .milliseconds(5), limit: .milliseconds(640))
+                log.after(backoff.pause(after: failures + 1)) { [self] in
                     write(marker, of: id, failures: failures + 1, then: done)
                 }
             })

@@ -1,7 +1,6 @@
 internal import Essentials
 internal import Logging
 internal import NIOCore
-internal import NIOPosix
 internal import Raft
 internal import Storage
 

@@ -1,6 +1,5 @@
 internal import Essentials
 internal import Logging
-internal import NIOPosix
 internal import Raft
 internal import Storage
 

@@ -1,7 +1,6 @@
 package import Essentials
 package import Logging
 package import NIOCore
-internal import NIOPosix
 package import Raft
 package import Storage
 
@@ -116,7 +115,6 @@ package final class QuorumNode: @unchecked Sendable {
     package func start() throws {
         eventLoop.preconditionInEventLoop()
         guard case .created = phase else { return }
-        threads.start()
         peers.onDisconnect = { [weak self] peer in self?.handle(.connectionLost(to: peer)) }
         do throws(QuorumError) {
             if options.isController { directory = try lockDirectory() }
@@ -205,26 +203,21 @@ struct QuorumThreads {
     /// Makes the log durable.
     let flusher = LogFlusher(threads: 1)
     /// Writes small files, one after the other.
-    let writer = NIOThreadPool(numberOfThreads: 1)
+    let writer = WorkerPool(name: "quorum-writer", threads: 1)
     /// One thread for the snapshot that is taken, and one for the one that is fetched or loaded.
-    let snapshots = NIOThreadPool(numberOfThreads: 2)
-
-    func start() {
-        writer.start()
-        snapshots.start()
-    }
+    let snapshots = WorkerPool(name: "quorum-snapshot", threads: 2)
 
     /// Ends them after a start that failed: nobody stops that node.
     func end() {
         flusher.stop()
-        writer.shutdownGracefully { _ in }
-        snapshots.shutdownGracefully { _ in }
+        writer.stop()
+        snapshots.stop()
     }
 
     /// Ends them once they have done what was submitted.
     func stop() async {
         flusher.stop()
-        try? await writer.shutdownGracefully()
-        try? await snapshots.shutdownGracefully()
+        await writer.shutdown()
+        await snapshots.shutdown()
     }
 }

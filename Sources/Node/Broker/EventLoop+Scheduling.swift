@@ -2,6 +2,17 @@ import NIOCore
 import NIOPosix
 
 extension EventLoop {
+    /// Runs `body` at once when already on this loop, otherwise as its next task.
+    ///
+    /// Calls from one loop to another keep their order.
+    func runNow(_ body: @escaping @Sendable () -> Void) {
+        if inEventLoop {
+            body()
+        } else {
+            execute(body)
+        }
+    }
+
     /// Runs the next step of a long task in a later turn of this loop, without starving the loop's sockets.
     ///
     /// An event loop polls its sockets only when no task is ready, so tasks that submit themselves again with `execute`
