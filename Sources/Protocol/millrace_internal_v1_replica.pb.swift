@@ -66,8 +66,6 @@ package nonisolated struct WireReplicaFetchRequest: Sendable {
   /// For all partitions together.
   package var maxBytes: Int32 = 0
 
-  package var maxWaitMs: Int32 = 0
-
   package var partitions: [WireReplicaFetchRequest.PartitionPosition] = []
 
   /// How many record bytes clients read from the follower a second, over the last seconds: a leader that sends readers
@@ -101,11 +99,11 @@ package nonisolated struct WireReplicaFetchRequest: Sendable {
     /// The high watermark this follower knows, so that a change of it alone is worth an answer.
     package var highWatermark: Int64 = 0
 
-    /// In a stream, the number of the question that this entry asks, different from all before it. With the number
+    /// The number of the question that this entry asks, different from all before it. With the number
     /// that the partition had last, the entry asks nothing, and only tells how far the follower is.
     package var question: UInt64 = 0
 
-    /// In a stream: the follower replicates the partition from here no longer.
+    /// The follower replicates the partition from here no longer.
     package var isLeaving: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -248,7 +246,7 @@ nonisolated extension WireProbeResponse: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ReplicaFetchRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}replica_id\0\u{3}broker_epoch\0\u{3}max_bytes\0\u{3}max_wait_ms\0\u{1}partitions\0\u{3}served_bytes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}replica_id\0\u{3}broker_epoch\0\u{3}max_bytes\0\u{2}\u{2}partitions\0\u{3}served_bytes\0\u{c}\u{5}\u{1}")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -260,7 +258,6 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
       case 2: try { try decoder.decodeSingularInt32Field(value: &self.replicaID) }()
       case 3: try { try decoder.decodeSingularInt64Field(value: &self.brokerEpoch) }()
       case 4: try { try decoder.decodeSingularInt32Field(value: &self.maxBytes) }()
-      case 5: try { try decoder.decodeSingularInt32Field(value: &self.maxWaitMs) }()
       case 6: try { try decoder.decodeRepeatedMessageField(value: &self.partitions) }()
       case 7: try { try decoder.decodeSingularInt64Field(value: &self.servedBytes) }()
       default: break
@@ -281,9 +278,6 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
     if self.maxBytes != 0 {
       try visitor.visitSingularInt32Field(value: self.maxBytes, fieldNumber: 4)
     }
-    if self.maxWaitMs != 0 {
-      try visitor.visitSingularInt32Field(value: self.maxWaitMs, fieldNumber: 5)
-    }
     if !self.partitions.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.partitions, fieldNumber: 6)
     }
@@ -298,7 +292,6 @@ nonisolated extension WireReplicaFetchRequest: SwiftProtobuf.Message, SwiftProto
     if lhs.replicaID != rhs.replicaID {return false}
     if lhs.brokerEpoch != rhs.brokerEpoch {return false}
     if lhs.maxBytes != rhs.maxBytes {return false}
-    if lhs.maxWaitMs != rhs.maxWaitMs {return false}
     if lhs.partitions != rhs.partitions {return false}
     if lhs.servedBytes != rhs.servedBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}

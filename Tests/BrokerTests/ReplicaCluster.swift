@@ -55,8 +55,6 @@ final class ReplicaCluster: Sendable {
 
     let directory: String
     let maxReplicaLag: Duration
-    /// Brokers that serve followers as releases without streams do.
-    private let older: Set<NodeID>
     private let enforcesACLs: Bool
     private let configure: @Sendable (inout ReplicaManager.Options) -> Void
     private let fileSystem: any FileSystem
@@ -65,12 +63,11 @@ final class ReplicaCluster: Sendable {
     private let logger: Logger
 
     init(
-        maxReplicaLag: Duration = .seconds(30), older: Set<NodeID> = [],
+        maxReplicaLag: Duration = .seconds(30),
         fileSystem: any FileSystem = .local, enforcesACLs: Bool = false,
         configure: @escaping @Sendable (inout ReplicaManager.Options) -> Void = { _ in }
     ) throws {
         self.enforcesACLs = enforcesACLs
-        self.older = older
         directory = NSTemporaryDirectory() + "replica-tests-\(UniqueID.random())"
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true)
@@ -87,14 +84,14 @@ final class ReplicaCluster: Sendable {
     /// Runs `body` with brokers 1, 2 and 3, and cleans up behind it.
     static func run(
         brokers: [NodeID] = [1, 2, 3], maxReplicaLag: Duration = .seconds(30),
-        older: Set<NodeID> = [], fileSystem: any FileSystem = .local, enforcesACLs: Bool = false,
+        fileSystem: any FileSystem = .local, enforcesACLs: Bool = false,
         configure: @escaping @Sendable (inout ReplicaManager.Options) -> Void = { _ in },
         _ body: (ReplicaCluster) async throws -> Void
     ) async throws {
         await places.take()
         defer { Task { await places.give() } }
         let cluster = try ReplicaCluster(
-            maxReplicaLag: maxReplicaLag, older: older, fileSystem: fileSystem,
+            maxReplicaLag: maxReplicaLag, fileSystem: fileSystem,
             enforcesACLs: enforcesACLs,
             configure: configure)
         do {
@@ -141,12 +138,7 @@ final class ReplicaCluster: Sendable {
             manager?.diskFailed(disk, error)
         }
         var router = Router()
-        let fetches = ReplicaFetchService(replicas: manager)
-        if older.contains(id) {
-            ReplicaFetchDoor.registerRounds(fetches, in: &router)
-        } else {
-            ReplicaFetchDoor.register(fetches, in: &router)
-        }
+        ReplicaFetchDoor.register(ReplicaFetchService(replicas: manager), in: &router)
         if enforcesACLs { configuration.authorization = .enforce }
         let groups = GroupParts(
             id, of: self, replicas: manager, eventLoop: group.next(),

@@ -18,7 +18,6 @@ struct ReplicaFetchCodingTests {
         let bytes = ReplicaFetchCoding.encode(
             ReplicaFetchRequest(
                 clusterID: "cluster", follower: 7, brokerEpoch: 55, maxBytes: 1 << 20,
-                maxWait: .milliseconds(500),
                 words: [
                     FollowerWord(id: id, position: position, question: 1 << 40),
                     FollowerWord(leaving: id),
@@ -28,7 +27,6 @@ struct ReplicaFetchCodingTests {
         #expect(wire.replicaID == 7)
         #expect(wire.brokerEpoch == 55)
         #expect(wire.maxBytes == 1 << 20)
-        #expect(wire.maxWaitMs == 500)
         #expect(wire.servedBytes == 1 << 33)
         let partition = try #require(wire.partitions.first)
         #expect(Array(partition.topicID) == id.topic.bytes)

@@ -13,48 +13,12 @@ import Testing
 
 /// What followers are answered, and when, over a connection.
 @Suite struct ReplicaFetchServiceTests {
-    private final class Answer: Sendable {
-        private let state = Mutex<Result<[FollowerAnswer], Failure>?>(nil)
-
-        func take(_ result: Result<ByteBuffer, Failure>) {
-            state.withLock { state in
-                do throws(Failure) {
-                    state = .success(try ReplicaFetchCoding.decodeAnswers(try result.get()))
-                } catch {
-                    state = .failure(error)
-                }
-            }
-        }
-
-        var result: Result<[FollowerAnswer], Failure>? { state.withLock { $0 } }
-        var isThere: Bool { result != nil }
-        var answers: [FollowerAnswer] {
-            get throws { try #require(result).get() }
-        }
-    }
-
     /// A follower by hand: broker 2, which is registered and runs nothing.
     private struct Follower {
         let cluster: ReplicaCluster
         let client: RPCClient
         let id: TopicPartition
         let leaderEpoch: LeaderEpoch
-
-        /// A request as releases without streams send it.
-        func fetch(
-            _ position: Offset, highWatermark: Offset = 0, of partition: TopicPartition? = nil,
-            clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000,
-            maxWait: Duration = .seconds(300)
-        ) -> Answer {
-            let request = message(
-                [word(position, highWatermark: highWatermark, of: partition)], clusterID: clusterID,
-                brokerEpoch: brokerEpoch, maxWait: maxWait)
-            let answer = Answer()
-            client.unary(ReplicaFetchDoor.fetchPath, [request], timeout: .seconds(600)) {
-                answer.take($0)
-            }
-            return answer
-        }
 
         func word(
             _ position: Offset, highWatermark: Offset = 0, of partition: TopicPartition? = nil,
@@ -70,22 +34,24 @@ import Testing
         }
 
         func message(
-            _ words: [FollowerWord], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000,
-            maxWait: Duration = .seconds(300)
+            _ words: [FollowerWord], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
         ) -> ByteBuffer {
             ReplicaFetchCoding.encode(
                 ReplicaFetchRequest(
                     clusterID: clusterID, follower: 2, brokerEpoch: brokerEpoch, maxBytes: 1 << 20,
-                    maxWait: maxWait, words: words))
+                    words: words))
         }
 
         /// Begins a stream.
         func follow(_ words: FollowerWord...) -> Stream { follow(words) }
 
-        func follow(_ words: [FollowerWord]) -> Stream {
+        func follow(
+            _ words: [FollowerWord], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
+        ) -> Stream {
             let heard = Stream.Heard()
             let stream = client.serverStream(
-                ReplicaFetchDoor.followPath, [message(words)], isDialogue: true,
+                ReplicaFetchDoor.followPath,
+                [message(words, clusterID: clusterID, brokerEpoch: brokerEpoch)], isDialogue: true,
                 onMessage: { message in
                     do throws(Failure) {
                         let answers = try ReplicaFetchCoding.decodeAnswers(message)
@@ -93,7 +59,11 @@ import Testing
                     } catch {
                         Issue.record(error)
                     }
-                }, onEnd: { _ in heard.hasEnded.withLock { $0 = true } })
+                },
+                onEnd: { error in
+                    heard.error.withLock { $0 = error?.code }
+                    heard.hasEnded.withLock { $0 = true }
+                })
             return Stream(follower: self, stream: stream, heard: heard)
         }
     }
@@ -103,6 +73,7 @@ import Testing
         final class Heard: Sendable {
             let answers = Mutex<[FollowerAnswer]>([])
             let hasEnded = Mutex(false)
+            let error = Mutex<ErrorCode?>(nil)
         }
 
         let follower: Follower
@@ -113,6 +84,14 @@ import Testing
 
         var answers: [FollowerAnswer] { heard.answers.withLock { $0 } }
         var hasEnded: Bool { heard.hasEnded.withLock { $0 } }
+        var error: ErrorCode? { heard.error.withLock { $0 } }
+
+        /// The error codes of single partitions.
+        var partitionErrors: [ErrorCode] {
+            answers.compactMap { answer -> ErrorCode? in
+                if case .failed(let code) = answer.content { code } else { nil }
+            }
+        }
 
         /// The questions to which records came, and how many bytes.
         var records: [UInt64] {
@@ -152,83 +131,40 @@ import Testing
         }.get()
     }
 
-    private func bytes(_ answer: Answer) throws -> Int {
-        guard case .batches(let bytes)? = try answer.answers.first?.content else { return -1 }
-        return bytes.readableBytes
-    }
-
     @Test func followerThatIsBehindIsAnsweredAtOnce() async throws {
         try await withFollower { cluster, follower in
-            let answer = follower.fetch(0)
-            try await cluster.eventually("it is answered") { answer.isThere }
-            #expect(try bytes(answer) > 0)
+            let stream = follower.follow(follower.word(0, question: 1))
+            try await cluster.eventually("it gets the record") { stream.records == [1] }
             #expect(try await !isWaiting(cluster))
+            stream.stream.cancel()
         }
     }
 
-    @Test func recordsThatComeWakeTheParkedFetch() async throws {
+    @Test func aStreamWithAStaleBrokerEpochIsRefusedAndEndsNoOther() async throws {
         try await withFollower { cluster, follower in
-            // Its fetch from 1 says that it has the first record, which is committed then.
-            let first = follower.fetch(1)
-            try await cluster.eventually("it hears of the high watermark") { first.isThere }
-            #expect(try first.answers.first?.highWatermark == 1)
-            #expect(try bytes(first) == 0)
-            let second = follower.fetch(1, highWatermark: 1)
-            try await cluster.eventually("it is parked") { try await isWaiting(cluster) }
-            #expect(!second.isThere)
+            let position = follower.word(1, highWatermark: 1, question: 1)
+            let current = follower.follow(position)
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            let stale = follower.follow([position], brokerEpoch: 1)
+            try await cluster.eventually("it is refused") { !stale.partitionErrors.isEmpty }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
-            try await cluster.eventually("it is answered") { second.isThere }
-            #expect(try bytes(second) > 0)
-        }
-    }
-
-    @Test func newerFetchSendsTheOlderOneHome() async throws {
-        try await withFollower { cluster, follower in
-            let first = follower.fetch(1)
-            try await cluster.eventually("it hears of the high watermark") { first.isThere }
-            let old = follower.fetch(1, highWatermark: 1)
-            try await cluster.eventually("it is parked") { try await isWaiting(cluster) }
-            let new = follower.fetch(1, highWatermark: 1)
-            try await cluster.eventually("the old one goes home empty") { old.isThere }
-            #expect(try old.answers.isEmpty)
-            #expect(!new.isThere)
-            // A late fetch of an earlier incarnation is no news, and disturbs nobody.
-            let late = follower.fetch(1, highWatermark: 1, brokerEpoch: 1)
-            try await cluster.eventually("it is refused") { late.isThere }
-            #expect(!new.isThere)
-            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
-            try await cluster.eventually("the new one is answered") { new.isThere }
-            #expect(try bytes(new) > 0)
-        }
-    }
-
-    @Test func timeThatIsUpIsAnsweredEmpty() async throws {
-        try await withFollower { cluster, follower in
-            let first = follower.fetch(1)
-            try await cluster.eventually("it hears of the high watermark") { first.isThere }
-            let answer = follower.fetch(1, highWatermark: 1, maxWait: .milliseconds(5))
-            try await cluster.eventually("it is answered") { answer.isThere }
-            #expect(try answer.answers.isEmpty)
+            try await cluster.eventually("the other gets the record") { current.records == [1] }
+            stale.stream.cancel()
+            current.stream.cancel()
         }
     }
 
     @Test func leaderThatIsReplacedSaysSo() async throws {
         try await withFollower { cluster, follower in
-            let first = follower.fetch(1)
-            try await cluster.eventually("it hears of the high watermark") { first.isThere }
-            let answer = follower.fetch(1, highWatermark: 1)
-            try await cluster.eventually("it is parked") { try await isWaiting(cluster) }
+            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
             cluster.elect(2, isr: [1, 2], of: follower.id)
-            try await cluster.eventually("it is answered") { answer.isThere }
-            guard case .failed(let code)? = try answer.answers.first?.content else {
-                Issue.record("it was not refused")
-                return
+            try await cluster.eventually("it is refused") {
+                stream.partitionErrors == [.notLeaderOrFollower]
             }
-            #expect(code == .notLeaderOrFollower)
+            stream.stream.cancel()
         }
     }
-
-    // MARK: Streams
 
     @Test func eachQuestionOfAStreamIsAnsweredOnceAndAPositionAloneAsksNothing() async throws {
         try await withFollower { cluster, follower in
@@ -406,46 +342,17 @@ import Testing
         }
     }
 
-    @Test("A mixed cluster: leaders without streams are followed by requests")
-    func olderLeadersAreFollowedByRequests() async throws {
-        try await ReplicaCluster.run(older: [1]) { cluster in
-            _ = try cluster.createTopic("t", partitions: 3)
-            for round in 0..<10 {
-                for partition in 0..<3 {
-                    _ = try await cluster.produce(
-                        ["\(round)"], to: "t", partition: Int32(partition),
-                        at: NodeID(Int32(partition) + 1))
-                }
-            }
-            for partition in 0..<3 {
-                for broker in 1...3 {
-                    try await cluster.eventually("all is committed everywhere") {
-                        try await cluster.status(
-                            "t", partition: Int32(partition), at: NodeID(Int32(broker))
-                        ).highWatermark == 10
-                    }
-                }
-            }
-        }
-    }
-
     @Test func followersOfOtherClustersAndOfNothingAreRefused() async throws {
         try await withFollower { cluster, follower in
-            let other = follower.fetch(0, clusterID: "other")
-            try await cluster.eventually("it is refused") { other.isThere }
-            guard case .failure(let error)? = other.result else {
-                Issue.record("it was not refused")
-                return
+            let other = follower.follow([follower.word(0, question: 1)], clusterID: "other")
+            try await cluster.eventually("it is refused") { other.hasEnded }
+            #expect(other.error == .inconsistentClusterID)
+            let id = TopicPartition(topic: .random(), partition: 0)
+            let unknown = follower.follow(follower.word(0, of: id, question: 1))
+            try await cluster.eventually("it is refused") {
+                unknown.partitionErrors == [.unknownTopicOrPartition]
             }
-            #expect(error.code == .inconsistentClusterID)
-            let unknown = follower.fetch(
-                0, of: TopicPartition(topic: .random(), partition: 0))
-            try await cluster.eventually("it is refused") { unknown.isThere }
-            guard case .failed(let code)? = try unknown.answers.first?.content else {
-                Issue.record("it was not refused")
-                return
-            }
-            #expect(code == .unknownTopicOrPartition)
+            unknown.stream.cancel()
         }
     }
 }

@@ -6,7 +6,7 @@ import Testing
 /// Whole partitions under faults.
 @Suite("Simulated partition")
 struct SimulationTests {
-    /// P1 to P3, P6, P13, P14, P15, P17, P23 and L6 under loss, delay, repetition, cuts, crashes that lose what was not
+    /// P1 to P3, P6, P13, P14, P15, P17, P23 and L6 under loss, delay, cuts, crashes that lose what was not
     /// flushed, replaced disks, damaged logs, false fencing and slow metadata; then everything heals and must converge.
     @Test(
         "Random faults break no invariant, and the partition heals",

@@ -280,8 +280,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         connection.tell(
             ReplicaFetchRequest(
                 clusterID: options.clusterID, follower: options.nodeID, brokerEpoch: epoch,
-                maxBytes: options.maxBytes, maxWait: options.maxWait, words: words,
-                servedBytes: servedBytes))
+                maxBytes: options.maxBytes, words: words, servedBytes: servedBytes))
     }
 
     /// What clients read from this broker; its replicas count that together.

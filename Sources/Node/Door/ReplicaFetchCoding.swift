@@ -16,7 +16,6 @@ enum ReplicaFetchCoding {
         buffer.writeProtobufField(2, varint: Int64(request.follower.rawValue))
         buffer.writeProtobufField(3, varint: request.brokerEpoch.rawValue)
         buffer.writeProtobufField(4, varint: Int64(request.maxBytes))
-        buffer.writeProtobufField(5, varint: request.maxWait.milliseconds)
         var entry = ByteBufferAllocator().buffer(capacity: 96)
         for word in request.words {
             let position = word.position
@@ -45,7 +44,7 @@ enum ReplicaFetchCoding {
     static func decodeRequest(_ message: ByteBuffer) throws(Failure) -> ReplicaFetchRequest {
         var reader = ProtobufReader(message)
         var request = ReplicaFetchRequest(
-            clusterID: "", follower: -1, brokerEpoch: .none, maxBytes: 0, maxWait: .zero, words: [])
+            clusterID: "", follower: -1, brokerEpoch: .none, maxBytes: 0, words: [])
         var entries: [ByteBuffer] = []
         while let (number, value) = reader.nextField() {
             switch (number, value) {
@@ -56,8 +55,6 @@ enum ReplicaFetchCoding {
                 request.brokerEpoch = BrokerEpoch(Int64(bitPattern: bits))
             case (4, .varint(let bits)):
                 request.maxBytes = Int(clamping: Int64(bitPattern: bits))
-            case (5, .varint(let bits)):
-                request.maxWait = .milliseconds(min(max(0, Int64(bitPattern: bits)), 60_000))
             case (6, .bytes(let entry)): entries.append(entry)
             case (7, .varint(let bits)): request.servedBytes = max(0, Int64(bitPattern: bits))
             default: break

@@ -2,34 +2,20 @@ internal import Essentials
 internal import Logging
 internal import NIOCore
 internal import RPC
-internal import Synchronization
 
 /// `millrace.internal.v1.Replica`: both ends of it.
 enum ReplicaFetchDoor {
     static let followPath = "/millrace.internal.v1.Replica/Follow"
-    static let fetchPath = "/millrace.internal.v1.Replica/Fetch"
 
     // MARK: The leader's end
 
     static func register(_ fetches: ReplicaFetchService, in router: inout Router) {
-        registerRounds(fetches, in: &router)
         router.registerDialogue(followPath, maxRequestBytes: Router.partitionList) { call in
             do throws(Failure) {
                 try follow(call, fetches)
             } catch {
                 call.fail(error)
             }
-        }
-    }
-
-    /// For followers of a release without streams.
-    static func registerRounds(_ fetches: ReplicaFetchService, in router: inout Router) {
-        router.serve(fetchPath, maxRequestBytes: Router.partitionList) { call throws(Failure) in
-            fetches.fetch(
-                try ReplicaFetchCoding.decodeRequest(call.request),
-                call.forService { result in
-                    call.end(with: result) { call.respond(ReplicaFetchCoding.encode($0)) }
-                })
         }
     }
 
@@ -72,8 +58,7 @@ enum ReplicaFetchDoor {
     static func connect(credentials: CallCredentials = CallCredentials(), logger: Logger)
         -> ConnectToLeader
     {
-        let older = OlderLeaders()
-        return { host, port, eventLoop, hear in
+        { host, port, eventLoop, hear in
             var limits = RPCLimits()
             // An answer holds a batch at least, however large the leader lets batches be.
             limits.maxMessageBytes = Int(Int32.max)
@@ -84,44 +69,7 @@ enum ReplicaFetchDoor {
             let client = RPCClient(
                 host: host, port: port, eventLoop: eventLoop, limits: limits,
                 credentials: credentials, logger: logger)
-            let address = "\(host):\(port)"
-            if older.remove(address) { return ReplicaFetchRounds(client, hear) }
-            return Leader(client) { news in
-                if case .lost(let error) = news, error.status == .unimplemented,
-                    older.insert(address)
-                {
-                    logger.warning(
-                        "the leader's release has no streams for followers: it is asked by requests, which cost more",
-                        metadata: ["leader": "\(address)"])
-                }
-                hear(news)
-            }
-        }
-    }
-
-    /// The leaders whose release turned out to have no streams, until they are asked by requests.
-    ///
-    /// When those fail, the leader may be about to be upgraded, and is asked for a stream again.
-    private final class OlderLeaders: Sendable {
-        private struct State {
-            var addresses: Set<String> = []
-            /// All that ever were among them.
-            var known: Set<String> = []
-        }
-
-        // A lock, because each leader's fetcher has its own loop.
-        private let state = Mutex(State())
-
-        /// - Returns: whether this is the first time for that leader.
-        func insert(_ address: String) -> Bool {
-            state.withLock { state in
-                state.addresses.insert(address)
-                return state.known.insert(address).inserted
-            }
-        }
-
-        func remove(_ address: String) -> Bool {
-            state.withLock { $0.addresses.remove(address) != nil }
+            return Leader(client, hear)
         }
     }
 

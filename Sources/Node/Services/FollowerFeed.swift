@@ -122,14 +122,13 @@ final class FollowerFeed: @unchecked Sendable {
 
     /// Something may be there for the follower; it goes out at the end of this turn of the loop.
     fileprivate func newsArrived(_ partition: FollowedPartition) {
-        guard !isOver, partition.isAsking, !partition.isReady else { return }
+        guard !isOver, partition.isAsking, partition.queue != .ready else { return }
         let isCopying = partition.replica.leader?.core.isCopying(stream.follower) ?? false
-        guard !isCopying || !partition.isCopyReady else { return }
-        partition.isReady = !isCopying
-        partition.isCopyReady = isCopying
+        guard !isCopying || partition.queue != .copies else { return }
+        partition.queue = isCopying ? .copies : .ready
         if isCopying {
             copies.append(partition)
-        } else if partition.isLarge {
+        } else if partition.sentBytes > Self.largeBytes {
             readyLarge.append(partition)
         } else {
             ready.append(partition)
@@ -197,12 +196,12 @@ final class FollowerFeed: @unchecked Sendable {
         while !isOver, bytes < Self.messageBytes, unsentBytes + bytes < maxBytes,
             let partition = takeReady()
         {
-            partition.isReady = false
+            partition.queue = nil
             let room = min(Self.messageBytes, maxBytes - unsentBytes) - bytes
             guard let answer = answer(for: partition, maxBytes: room) else { continue }
             bytes += answer.content.byteCount + Self.answerBytes
             if !answer.content.isEmpty {
-                partition.isLarge = answer.content.byteCount > Self.largeBytes
+                partition.sentBytes = answer.content.byteCount
                 partition.sentAt = shard.now
             }
             answers.append(answer)
@@ -218,7 +217,7 @@ final class FollowerFeed: @unchecked Sendable {
     private func answerCopies() {
         while !isOver, let partition = copies.first {
             // Otherwise clients wait for it by now, and it is among the others.
-            guard partition.isCopyReady else {
+            guard partition.queue == .copies else {
                 copies.removeFirst()
                 continue
             }
@@ -233,7 +232,7 @@ final class FollowerFeed: @unchecked Sendable {
             let pause = throttle.wait(for: turn, now: now)
             guard pause == .zero else { return answerCopies(in: pause) }
             copies.removeFirst()
-            partition.isCopyReady = false
+            partition.queue = nil
             guard let answer = answer(for: partition, maxBytes: turn.bytes) else {
                 endCopyTurn(copied: 0)
                 continue
@@ -308,6 +307,14 @@ final class FollowerFeed: @unchecked Sendable {
 ///
 /// It outlives its stream, so that the leader still knows when the follower was last heard of.
 final class FollowedPartition {
+    /// The queue of its feed in which a partition waits for a response.
+    fileprivate enum Queue {
+        /// `ready` or `readyLarge`.
+        case ready
+        /// The throttled queue; its entry is skipped if the partition has moved to `ready` since.
+        case copies
+    }
+
     let replica: Replica
     let feed: FollowerFeed
     /// What the follower told last, and what it was told since.
@@ -315,16 +322,15 @@ final class FollowedPartition {
     var question: UInt64 = 0
     /// Whether the follower waits for an answer.
     var isAsking = false
-    /// Whether the next read from a disk for this follower may be this one's.
+    /// Whether it is in its shard's queue for a disk read, which is independent of `queue`.
     var isAwaitingRead = false
-    fileprivate var isReady = false
-    /// When it was last answered with records, and whether those were many.
-    fileprivate var sentAt = MonotonicTime.zero
-    fileprivate var isLarge = false
-    /// The same as one that is being added.
-    fileprivate var isCopyReady = false
-    fileprivate var copyProgress: CopyProgress?
+    fileprivate var queue: Queue?
+    /// Whether a high watermark update is being delayed, or is due now, which is independent of `queue`.
     fileprivate var isPatient = false
+    /// The time and the size of the last response with records.
+    fileprivate var sentAt = MonotonicTime.zero
+    fileprivate var sentBytes = 0
+    fileprivate var copyProgress: CopyProgress?
 
     init(_ replica: Replica, feed: FollowerFeed, fetch: FollowerFetch) {
         self.replica = replica

@@ -33,8 +33,6 @@ struct ReplicaFetchRequest: Sendable {
     var brokerEpoch: BrokerEpoch
     /// The most bytes of records that wait to be sent to the follower, unless one batch is larger.
     var maxBytes: Int
-    /// How long the leader lets a request of a single round wait while there is nothing new.
-    var maxWait: Duration
     var words: [FollowerWord]
     /// How many record bytes clients read from the follower a second.
     var servedBytes: Int64 = 0

@@ -38,17 +38,6 @@ final class ReplicaFetchService: Sendable {
         return stream
     }
 
-    /// Answers a request of a single round once there is something for the follower, or its time is up.
-    func fetch(_ request: ReplicaFetchRequest, _ call: ServiceCall<[FollowerAnswer]>) {
-        let round = FollowerRound(call)
-        do throws(Failure) {
-            let stream = try follow(request, over: round, on: call.eventLoop)
-            round.wait(for: request.maxWait, on: stream)
-        } catch {
-            call.fail(error)
-        }
-    }
-
     /// Ends the follower's previous stream; this newer one replaces it.
     private func supersede(by stream: FollowerStream) {
         let old = streams.withLock { streams -> FollowerStream? in

@@ -39,14 +39,4 @@ enum BrokenRule: CaseIterable {
             false
         }
     }
-
-    var needsStreams: Bool {
-        switch self {
-        case .deadStreamsBeat, .beatsConfirmRecords, .beatsAdmit, .throttlesSlowMembers: true
-        case .unsyncedCountsAsDurable, .unknownMeansRefused, .shrinkCountsAtOnce,
-            .truncationByHighWatermark, .lateAnswersCount, .lostDiskIsNotNoticed,
-            .damageIsCutAtOnce, .reassignmentDoesNotWait, .logGoesTooEarly, .slowFollowersStay:
-            false
-        }
-    }
 }

@@ -8,7 +8,7 @@ extension PartitionSimulation {
 
     func produce() {
         // Now and then nobody writes for a while, and then only beats show that a follower is there.
-        let isPause = hasStreams && !isHealed && chance(1)
+        let isPause = !isHealed && chance(1)
         schedule(
             .produce, in: randomDelay(isPause ? 200_000...600_000 : 300...isHealedDelay))
         // A client that follows old metadata writes to whoever still thinks it leads.
@@ -83,7 +83,7 @@ extension PartitionSimulation {
             }
         }
         replicas[id] = replica
-        if hasStreams { tellFollowers(of: id) }
+        tellFollowers(of: id)
     }
 
     private func commit(_ end: Offset, by id: NodeID, _ replica: inout Replica) {
@@ -148,11 +148,7 @@ extension PartitionSimulation {
             durableEnd: brokenRule == .unsyncedCountsAsDurable
                 ? position.offset : position.durableEnd,
             highWatermark: position.highWatermark)
-        if hasStreams {
-            tell(fetch, to: question.leader)
-        } else {
-            send(.fetch(fetch, to: question.leader))
-        }
+        tell(fetch, to: question.leader)
     }
 
     func receive(
@@ -359,7 +355,6 @@ extension PartitionSimulation {
         let log = replica.log
         // What was told and asked in an earlier epoch counts no more, at either end.
         replica.followed = [:]
-        replica.lastRequests = [:]
         replica.told = [:]
         replica.following.told = nil
         replica.following.question = nil

@@ -222,7 +222,6 @@ extension PartitionSimulation {
 
     /// When a leader last knew that a follower was there with nothing to add to what it had told.
     func lastHeard(of follower: NodeID, by leader: Replica) -> MonotonicTime? {
-        guard hasStreams else { return leader.lastRequests[follower] }
         guard let place = leader.followed[follower] else { return nil }
         return brokenRule == .deadStreamsBeat ? now : streams[place.stream].heardAt
     }
@@ -244,6 +243,52 @@ extension PartitionSimulation {
             fetch.durableEnd = end
             fetch.lastFetchedEpoch = replica.log.entries[Int(end.rawValue) - 1].epoch
             return leader.fetched(fetch, epochEnd: replica.log.epochEnd, now: now).effects
+        }
+    }
+
+    /// What a leader answers; `nil` where it does not serve the follower.
+    func answer(
+        to fetch: FollowerFetch, _ verdict: FetchVerdict, by leader: PartitionLeader,
+        _ log: SimulatedLog
+    ) -> (PartitionFollower.Answer, [SimulatedLog.Entry])? {
+        var answer = PartitionFollower.Answer(
+            leaderEpoch: leader.leaderEpoch, fetchOffset: fetch.position,
+            lastFetchedEpoch: fetch.lastFetchedEpoch,
+            highWatermark: leader.highWatermark, logStartOffset: 0, content: .batches(nil))
+        var entries: [SimulatedLog.Entry] = []
+        switch verdict {
+        case .refused(.offsetOutOfRange): answer.content = .outOfRange
+        case .refused: return nil
+        case .diverging(let end): answer.content = .diverging(end)
+        case .serve:
+            entries = log.entries(
+                from: fetch.position, count: Int.random(in: 1...20, using: &generator))
+            if let first = entries.first, let last = entries.last {
+                answer.content = .batches(
+                    .init(
+                        baseOffset: fetch.position,
+                        endOffset: fetch.position + Int64(entries.count),
+                        firstEpoch: first.epoch, lastEpoch: last.epoch))
+            }
+        }
+        return (answer, entries)
+    }
+
+    /// Claims, for every other replica, to hold all that the leader has, under a later registration than
+    /// any there is.
+    func forgeFetches() {
+        if !isHealed { schedule(.forgeFetches, in: randomDelay(5_000...80_000)) }
+        for id in ids {
+            guard let replica = replicas[id], replica.isUp, case .leader(let leader) = replica.role
+            else { continue }
+            for follower in ids where follower != id {
+                let fetch = FollowerFetch(
+                    follower: follower, brokerEpoch: BrokerEpoch(1 << 60),
+                    leaderEpoch: leader.leaderEpoch, position: replica.log.end,
+                    lastFetchedEpoch: replica.log.lastEpoch, durableEnd: replica.log.end,
+                    highWatermark: 0)
+                schedule(.forgedFetch(fetch, to: id), in: randomDelay(50...5_000))
+            }
         }
     }
 }

@@ -4,8 +4,7 @@ import SimulationSupport
 
 /// One partition, its replicas on brokers that crash and lose their disks, a lossy network, and a controller.
 ///
-/// In most runs followers keep a stream each to their leader; in the others they ask by rounds of requests, as those of
-/// older releases do, which may be lost, late, and repeated one by one.
+/// Each follower keeps a stream to its leader.
 ///
 /// All of it follows from one seed, and stops at the first broken invariant.
 final class PartitionSimulation {
@@ -27,10 +26,9 @@ final class PartitionSimulation {
         case metadata(NodeID, upTo: Int)
         case fetchTimer(NodeID, incarnation: Int)
         case tick(NodeID, incarnation: Int)
-        case fetch(FollowerFetch, to: NodeID)
         /// Somebody sends fetches in followers' names, with broker epochs of its own invention.
         case forgeFetches
-        case answer(PartitionFollower.Answer, [SimulatedLog.Entry], to: NodeID)
+        case forgedFetch(FollowerFetch, to: NodeID)
         /// A follower says something on its stream; nothing, if that is only a beat.
         case word(FollowerWord?, stream: Int)
         /// What a leader says there.
@@ -93,8 +91,6 @@ final class PartitionSimulation {
         var followed: [NodeID: FollowerPlace] = [:]
         /// Up to where followers have told the leader in this epoch that they have everything durable.
         var told: [NodeID: Offset] = [:]
-        /// When a follower was last heard of by a request.
-        var lastRequests: [NodeID: MonotonicTime] = [:]
     }
 
     let seed: UInt64
@@ -110,10 +106,7 @@ final class PartitionSimulation {
     var configuration: PartitionLeader.Configuration
     var isHealed = false
     var lossPercent: Int
-    var duplicatePercent: Int
     var maxDelay: Duration
-    /// Whether followers keep streams, and do not ask by rounds.
-    let hasStreams: Bool
     var streams: [SimulatedStream] = []
     var cutOffUntil: [NodeID: MonotonicTime] = [:]
     var lags: [NodeID: LagWatch] = [:]
@@ -166,11 +159,11 @@ final class PartitionSimulation {
             configuration.maxWriteWait = .seconds(3_600)
         }
         lossPercent = [0, 2, 10, 30].randomElement(using: &generator) ?? 2
-        duplicatePercent = [0, 5, 20].randomElement(using: &generator) ?? 5
+        // The two unused draws keep the seeds that tests name valid.
+        _ = generator.next()
         maxDelay = .milliseconds([2, 10, 60, 250].randomElement(using: &generator) ?? 10)
         lagTolerance = maxDelay + .milliseconds(120)
-        let isStreamed = Int.random(in: 0..<4, using: &generator) > 0
-        hasStreams = isStreamed || brokenRule?.needsStreams == true
+        _ = generator.next()
         controller = try SimulatedController(
             replicas: Array(ids[..<count]), spares: Array(ids[count...]), minISR: minISR)
         for id in ids {
@@ -218,20 +211,11 @@ final class PartitionSimulation {
         Int.random(in: 0..<100, using: &generator) < percent
     }
 
-    /// Sends over the network between brokers: late, lost, twice.
-    func send(_ event: Event) {
-        if chance(lossPercent) { return }
-        let copies = chance(duplicatePercent) ? 2 : 1
-        for _ in 0..<copies {
-            schedule(event, in: randomDelay(50...Int(maxDelay.nanoseconds / 1000)))
-        }
-    }
-
     private func scheduleNextFault(_ id: NodeID) {
         schedule(.crash(id), in: randomDelay(100_000...2_500_000))
         // Now and then the controller loses sight of a broker that is well.
         if chance(60) { schedule(.fence(id), in: randomDelay(50_000...3_000_000)) }
-        if hasStreams { schedule(.cutOff(id), in: randomDelay(50_000...3_000_000)) }
+        schedule(.cutOff(id), in: randomDelay(50_000...3_000_000))
     }
 
     func startTimers(_ id: NodeID) {
@@ -276,9 +260,11 @@ final class PartitionSimulation {
             checkLags(of: id)
             checkWrites(of: id)
             schedule(event, in: randomDelay(1_000...20_000))
-        case .fetch(let fetch, let leader): serve(fetch, at: leader)
         case .forgeFetches: forgeFetches()
-        case .answer(let answer, let entries, let id): receive(answer, entries, at: id)
+        case .forgedFetch(let fetch, let id):
+            withLeader(id) { [now] leader, replica in
+                leader.fetched(fetch, epochEnd: replica.log.epochEnd, now: now).effects
+            }
         case .word(let word, let stream): hear(word, on: stream)
         case .reply(let reply, let stream): receive(reply, on: stream)
         case .streamLost(let stream): streamLost(stream)
@@ -308,7 +294,6 @@ final class PartitionSimulation {
     private func heal() {
         isHealed = true
         lossPercent = 0
-        duplicatePercent = 0
         maxDelay = .milliseconds(5)
         cutOffUntil = [:]
         for id in ids {
