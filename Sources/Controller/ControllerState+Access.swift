@@ -9,16 +9,10 @@ extension ControllerState {
     /// Changes users, access rules and quotas: all of them, or none.
     ///
     /// - Parameter saltKey: random bytes, which become `AccessImage.saltKey` if there is none yet.
-    /// - Throws: what `AccessChange.validate` does; `UNSUPPORTED_VERSION` before the cluster is upgraded.
+    /// - Throws: what `AccessChange.validate` does; `UNSUPPORTED_VERSION` for a name that needs metadata level 7.
     package func alterAccess(_ changes: [AccessChange], saltKey: [UInt8]? = nil) throws(Failure)
         -> ControllerResult<Void>
     {
-        guard image.featureLevel >= MetadataFeatures.access else {
-            throw Failure(
-                .unsupportedVersion,
-                "users, rules and quotas need metadata.version \(MetadataFeatures.access); run "
-                    + "`millrace cluster upgrade` once every node has this release")
-        }
         guard changes.count <= Self.maxAccessChanges else {
             throw Failure(
                 .invalidRequest,

@@ -22,7 +22,7 @@ package struct RegistrationRequest: Equatable, Sendable {
     package var previousEpoch: BrokerEpoch
     /// Whether one of its directories is as an earlier stop than that one has left it.
     package var isDirectoryBehind = false
-    /// The flush policy of topics that have none; `nil` for a release that does not say.
+    /// The flush policy of topics that have none; `nil` for one that this release does not know.
     package var flushPolicy: FlushPolicy?
     /// Levels of the metadata records that its release understands, the highest and the lowest.
     package var maxFeatureLevel: Int32
@@ -131,15 +131,9 @@ extension ControllerState {
         }
 
         let standing = DirectoryStanding(of: request, after: known)
-        let tellsOffline = image.featureLevel >= MetadataFeatures.offlineReplicas
-        // Trust is a replica's: what was on the other directories is as good as before.
-        let reportsLostLogs =
-            request.flushPolicy != nil && image.featureLevel >= MetadataFeatures.lostDirectories
-        let comparesLogs =
-            image.featureLevel >= MetadataFeatures.unprovenReplicas && eligibleLeaderWait > .zero
-        let levels = request.minFeatureLevel...request.maxFeatureLevel
-        var reply = RegistrationReply(epoch: .none)
-        reply.hasLostDirectories = reportsLostLogs && !standing.lost.isEmpty
+        let comparesLogs = eligibleLeaderWait > .zero
+        // A lost directory changes no partition here: the broker reports which logs were in it (S12).
+        var reply = RegistrationReply(epoch: .none, hasLostDirectories: !standing.lost.isEmpty)
         draft.retire(
             request.broker, because: .brokerRestarted,
             with: { offset in
@@ -148,13 +142,10 @@ extension ControllerState {
                     BrokerRegistration(
                         id: request.broker, incarnation: request.incarnation, epoch: reply.epoch,
                         host: request.host, port: request.port,
-                        otherListeners: request.otherListeners,
-                        rack: request.rack,
-                        directories: request.directories + (tellsOffline ? [] : standing.offline),
-                        offlineDirectories: tellsOffline ? standing.offline : [],
-                        lostDirectories: reportsLostLogs ? standing.lost : [],
-                        featureLevels: image.featureLevel >= MetadataFeatures.registrationLevels
-                            ? levels : nil))
+                        otherListeners: request.otherListeners, rack: request.rack,
+                        directories: request.directories, offlineDirectories: standing.offline,
+                        lostDirectories: standing.lost,
+                        featureLevels: request.minFeatureLevel...request.maxFeatureLevel))
             }
         ) { [image, flushPolicyChanges] id, update in
             // Whatever was found of its logs is found anew. How it stopped says nothing about a log that
@@ -163,8 +154,7 @@ extension ControllerState {
             update.offlineReplicas.removeAll { $0 == request.broker }
             let topic = image.topics[id.topic]?.name ?? ""
             let trust = ReplicaTrust(
-                directories: reportsLostLogs ? nil : standing, stoppedCleanly: stoppedCleanly,
-                wasOffline: wasOffline,
+                stoppedCleanly: stoppedCleanly, wasOffline: wasOffline,
                 countsOnlyDurable: request.flushPolicy.map { policy in
                     (image.value(of: Settings.all.flushPolicy, for: .topic(topic)) ?? policy)
                         == .commit
@@ -177,12 +167,11 @@ extension ControllerState {
             case .mayLackNewest where update.state.isOnlyCandidate(request.broker):
                 // Nobody else could be better.
                 reply.lastCandidateOf += 1
-            case .mayLackNewest, .lost: update.distrusted = request.broker
+            case .mayLackNewest: update.distrusted = request.broker
             }
         }
-        var session = Session(epoch: reply.epoch, deadline: now + options.node.brokerSessionTimeout)
-        if request.maxFeatureLevel > 0 { session.featureLevels = levels }
-        sessions[request.broker] = session
+        sessions[request.broker] = Session(
+            epoch: reply.epoch, deadline: now + options.node.brokerSessionTimeout)
         return draft.result(reply)
     }
 
@@ -220,7 +209,10 @@ extension ControllerState {
             )
         }
         // A cluster without a level is about to get the first.
-        guard request.minFeatureLevel <= max(image.featureLevel, 1) else {
+        guard
+            request.minFeatureLevel
+                <= max(image.featureLevel, MetadataFeatures.supported.lowerBound)
+        else {
             throw Failure(
                 .unsupportedVersion,
                 "the cluster's metadata is at level \(image.featureLevel), and broker "
@@ -238,13 +230,6 @@ extension ControllerState {
         else {
             throw Failure(
                 .invalidRequest, "a registration needs host, port and incarnation id")
-        }
-        guard request.otherListeners.isEmpty || image.featureLevel >= MetadataFeatures.listeners
-        else {
-            throw Failure(
-                .unsupportedVersion,
-                "several listeners need metadata.version \(MetadataFeatures.listeners); start with one, and run "
-                    + "`millrace cluster upgrade` first")
         }
         let directories = request.directories + request.offlineDirectories
         guard Set(directories).count == directories.count,

@@ -153,11 +153,9 @@ extension ControllerState {
             NodeLevels(id: id, isBroker: false, levels: levels)
         }
         let brokers = image.brokers.values.sorted { $0.id < $1.id }.map { broker in
-            let session = sessions[broker.id].flatMap { $0.epoch == broker.epoch ? $0 : nil }
-            return NodeLevels(
+            NodeLevels(
                 id: broker.id, isBroker: true,
-                levels: broker.featureLevels ?? session?.featureLevels
-                    ?? heard.observers[broker.id])
+                levels: broker.featureLevels ?? heard.observers[broker.id])
         }
         return voters + brokers
     }

@@ -30,9 +30,9 @@ extension ControllerState {
     package mutating func growInternalTopics(
         now: MonotonicTime
     ) -> ControllerResult<[ReassignmentPlanner.Move]>? {
-        guard image.featureLevel >= MetadataFeatures.reassignments, now >= balance.restsUntil,
-            let intended = internalReplicationFactor
-        else { return nil }
+        guard now >= balance.restsUntil, let intended = internalReplicationFactor else {
+            return nil
+        }
         let brokers = balanceSnapshot.brokers
         let factor = min(intended, brokers.count(where: \.takesReplicas))
         var partitions: [ReassignmentPlanner.Partition] = []

@@ -33,9 +33,7 @@ extension ControllerState {
             let lacking = topic.partitions.filter { $0.settledReplicas.count < factor }
             guard !lacking.isEmpty else { continue }
             let advice =
-                if image.featureLevel < MetadataFeatures.reassignments {
-                    "run `millrace cluster upgrade`, and they are added"
-                } else if lacking.contains(where: { $0.isPinned && !$0.isBeingReassigned }) {
+                if lacking.contains(where: { $0.isPinned && !$0.isBeingReassigned }) {
                     "run `millrace partition reassign \(topic.name) --release`, or lower "
                         + "offsets.topic.replication.factor"
                 } else if lacking.contains(where: \.isBeingReassigned) {

@@ -24,13 +24,6 @@ extension ControllerState {
             throw Failure(
                 .staleBrokerEpoch, "broker \(id) is not registered with epoch \(epoch)")
         }
-        guard image.featureLevel >= MetadataFeatures.producerIDs else {
-            throw Failure(
-                .unsupportedVersion,
-                "producer ids need \(MetadataFeatures.metadataVersion) "
-                    + "\(MetadataFeatures.producerIDs), and the cluster is at "
-                    + "\(image.featureLevel); once every node is upgraded, update the feature")
-        }
         let first = image.nextProducerID
         let (next, isOver) = first.addingReportingOverflow(Int64(ProducerIDBlock.size))
         guard !isOver else {

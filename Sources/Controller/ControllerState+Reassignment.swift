@@ -43,13 +43,6 @@ extension ControllerState {
     package func reassign(
         _ wishes: [ReassignmentRequest], isBalancing: Bool = false
     ) throws(Failure) -> ControllerResult<[ReassignmentOutcome]> {
-        guard image.featureLevel >= MetadataFeatures.reassignments else {
-            throw Failure(
-                .unsupportedVersion,
-                "partitions are reassigned from level \(MetadataFeatures.reassignments) of the metadata on, and "
-                    + "this cluster is at \(image.featureLevel); raise it with: millrace cluster upgrade"
-            )
-        }
         guard wishes.count <= Settings.maxPartitions else {
             throw Failure(
                 .invalidRequest,

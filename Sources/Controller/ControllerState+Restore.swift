@@ -152,10 +152,7 @@ extension ControllerState {
     /// random, far above, is not met again, also not after another loss.
     private mutating func unusedProducerIDs() -> Int64? {
         let first: Int64 = 1 << 40
-        guard image.featureLevel >= MetadataFeatures.producerIDs, image.nextProducerID < first
-        else {
-            return nil
-        }
+        guard image.nextProducerID < first else { return nil }
         return Int64.random(in: first..<(1 << 61), using: &generator)
     }
 
@@ -195,12 +192,6 @@ extension ControllerState {
                     || state.leader == nil && state.isr.isEmpty
                         && state.eligibleLeaderReplicas.isEmpty
             else { continue }
-            guard image.featureLevel >= MetadataFeatures.chosenLeaderEpochs else {
-                throw Failure(
-                    .unsupportedVersion,
-                    "this needs level \(MetadataFeatures.chosenLeaderEpochs) of the metadata; raise it"
-                        + " with: millrace cluster upgrade")
-            }
             let replicas =
                 state.replicas + restored.replicas.filter { !state.replicas.contains($0) }
             draft.append(
@@ -211,7 +202,7 @@ extension ControllerState {
                         offlineReplicas: state.offlineReplicas.filter {
                             !restored.replicas.contains($0)
                         }, leaderEpoch: max(restored.leaderEpoch, state.leaderEpoch.next),
-                        electionReason: draft.recorded(.restored))))
+                        electionReason: .restored)))
             // All that a reassignment has waited for may be in sync now, and then nobody would end it.
             draft.settle(id) { $0.mayLeaderLackRecords = true }
             let settled = draft.image.partition(id)

@@ -67,11 +67,7 @@ extension ControllerState {
         var id = TopicID.random(using: &generator)
         while image.topics[id] != nil { id = TopicID.random(using: &generator) }
         var draft = MetadataDraft(image: image, options: options)
-        let isRequestKept = image.featureLevel >= MetadataFeatures.creationRequests
-        draft.append(
-            .topic(
-                id: id, name: topic.name, request: isRequestKept ? topic.request : nil,
-                owner: topic.owner))
+        draft.append(.topic(id: id, name: topic.name, request: topic.request, owner: topic.owner))
         var configs = topic.configs
         let minimum = Settings.all.minInSyncReplicas
         if configs[minimum.name] == nil {

@@ -19,8 +19,6 @@ package struct ControllerState: Sendable {
         var appliedOffset: Offset = 0
         /// End of the records that moved its leaderships away for a controlled shutdown.
         var shutdownOffset: Offset?
-        /// What its registration said of `metadata.version`, which level 1 can't write down.
-        var featureLevels: ClosedRange<Int32>?
         /// Other processes that have asked for the broker's id.
         var rivals = RegistrationRivals()
     }

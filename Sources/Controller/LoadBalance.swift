@@ -287,11 +287,6 @@ extension ControllerState {
         guard image.settings(of: .clusterDefault, node: options.node).autoBalance else {
             return "Nothing moves by itself: auto.balance.enable is false."
         }
-        guard image.featureLevel >= MetadataFeatures.reassignments else {
-            return
-                "Partitions move from level \(MetadataFeatures.reassignments) of the metadata on: raise it with "
-                + "`millrace cluster upgrade`."
-        }
         // Brokers that have been gone for long may never come back.
         let isPatient = now - balance.steadySince < Self.patience
         if image.reassigned.contains(where: { isPatient || !waitsInVain($0) }) {

@@ -79,7 +79,7 @@ struct LogComparisons: Sendable {
 
     /// Chooses the best log among the live replicas.
     ///
-    /// Replicas of an older release tell nothing: they win only if nobody does.
+    /// A replica that has not reported its log end wins only if none has.
     static func best(
         of replicas: [NodeID], live: Set<NodeID>, ends: [NodeID: LogEnd]
     ) -> LeaderChoice? {

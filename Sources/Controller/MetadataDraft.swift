@@ -79,7 +79,6 @@ struct MetadataDraft {
             id: id, state: state,
             minInSyncReplicas: image.minInSyncReplicas(
                 topic: name, replicas: state.settledReplicas.count))
-        update.recordsOfflineReplicas = image.featureLevel >= MetadataFeatures.offlineReplicas
         adjust(&update)
         guard
             let result = update.change(
@@ -88,7 +87,7 @@ struct MetadataDraft {
         var change = result.change
         let kind = result.election
         let reason = update.mayLeaderLackRecords ? .unclean : reason(of: kind)
-        if change.leader != nil { change.electionReason = recorded(reason) }
+        if change.leader != nil { change.electionReason = reason }
         append(.partitionChange(change))
         if let kind, let new = image.partition(id) {
             elections.append(
@@ -97,11 +96,6 @@ struct MetadataDraft {
                     leaderEpoch: new.leaderEpoch, kind: kind, reason: reason,
                     choice: new.leader == update.choice?.leader ? update.choice : nil))
         }
-    }
-
-    /// The reason as far as the metadata's level can write it down.
-    func recorded(_ reason: ElectionReason) -> ElectionReason? {
-        image.featureLevel >= MetadataFeatures.electionReasons ? reason : nil
     }
 
     private func reason(of kind: Election.Kind?) -> ElectionReason {
@@ -126,7 +120,7 @@ struct MetadataDraft {
                 PartitionChange(
                     id: id, isr: [], eligibleLeaderReplicas: [],
                     leader: state.leader == nil ? nil : PartitionChange.NewLeader.none,
-                    electionReason: state.leader == nil ? nil : recorded(.restored))))
+                    electionReason: state.leader == nil ? nil : .restored)))
     }
 
     func result<Reply>(_ reply: Reply) -> ControllerResult<Reply> {

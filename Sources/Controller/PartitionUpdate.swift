@@ -36,8 +36,6 @@ struct PartitionUpdate {
     var damaged: NodeID?
     /// A replica whose disk is full: it gives way to any other that could lead, and until then is read.
     var full: NodeID?
-    /// Whether the metadata's level can write down which replicas are offline.
-    var recordsOfflineReplicas = true
     /// Leads if nobody else can, although it may lack committed records unless it is in the ELR.
     var choice: LeaderChoice?
     /// Whether a replica that was not asked may have more than those in sync: then the log of none is given up.
@@ -154,9 +152,7 @@ struct PartitionUpdate {
             change.unprovenReplica = unproven
         }
         let offline = plan.replicas.filter(unusable.contains)
-        if recordsOfflineReplicas, offline != state.offlineReplicas {
-            change.offlineReplicas = offline
-        }
+        if offline != state.offlineReplicas { change.offlineReplicas = offline }
         if plan.replicas != state.replicas { change.replicas = plan.replicas }
         if plan.adding != state.addingReplicas { change.addingReplicas = plan.adding }
         let isBalancing = isBalancing && !plan.target.isEmpty

@@ -1,6 +1,3 @@
-internal import Essentials
-internal import Metadata
-
 /// What a replica that was in the ISR or the ELR still holds after its broker has registered anew.
 ///
 /// A leader commits a record once every member of the ISR and of the ELR holds it. Under
@@ -11,24 +8,12 @@ enum ReplicaTrust {
     case whole
     /// Perhaps not the newest records: it remains eligible only if nobody else is.
     case mayLackNewest
-    /// Perhaps nothing at all: it is not eligible.
-    case lost
 
     /// - Parameters:
-    ///   - directories: what became of them, unless the broker reports itself which logs it has lost.
     ///   - stoppedCleanly: the broker's last process proved that it left everything on its disks.
     ///   - wasOffline: the broker could not use the replica then, so that the proof is not about it.
     ///   - countsOnlyDurable: the partition's records were committed under `flush.policy=commit`.
-    init(
-        directories: DirectoryStanding?, stoppedCleanly: Bool, wasOffline: Bool,
-        countsOnlyDurable: Bool
-    ) {
-        if let directories, directories.hasLost {
-            self = .lost
-        } else if let directories, directories.hasNew {
-            self = .mayLackNewest
-        } else {
-            self = countsOnlyDurable || (stoppedCleanly && !wasOffline) ? .whole : .mayLackNewest
-        }
+    init(stoppedCleanly: Bool, wasOffline: Bool, countsOnlyDurable: Bool) {
+        self = countsOnlyDurable || (stoppedCleanly && !wasOffline) ? .whole : .mayLackNewest
     }
 }

@@ -11,24 +11,19 @@ package struct BrokerRegistration: Equatable, Sendable {
     /// Where clients and other brokers reach it.
     package var host: String
     package var port: Int
-    /// Where the clients of its other listeners reach it; empty below `MetadataFeatures.listeners`.
+    /// Where the clients of its other listeners reach it.
     package var otherListeners: [ListenerAddress]
     package var rack: String?
     /// The log directories it opened.
     package var directories: [DirectoryID]
     /// Those that it has and could not open when it registered.
-    ///
-    /// Below `MetadataFeatures.offlineReplicas` they are among `directories`.
     package var offlineDirectories: [DirectoryID]
     /// Those that it had and that were gone when it registered; see `forgetLostDirectories`.
-    ///
-    /// Empty below `MetadataFeatures.lostDirectories`.
     package var lostDirectories: [DirectoryID]
     /// Registered, but not serving: leads nothing, in no ISR.
     package var fenced: Bool
     package var inControlledShutdown: Bool
-    /// The levels of `metadata.version` that its release supports; `nil` where it was written by a
-    /// release, or at a level, that does not say.
+    /// The levels of `metadata.version` that its release supports; `nil` if it registered at level 1.
     package var featureLevels: ClosedRange<Int32>?
 
     package init(

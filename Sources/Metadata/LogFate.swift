@@ -25,7 +25,7 @@ package struct LogFates: Sendable {
     package var mayBeOlder = false
     /// Topics whose deletion this broker has applied as a record.
     ///
-    /// Below level 4 of the metadata nothing else tells a deleted topic from a lost one.
+    /// The image remembers only a limited number of deletions, and none from below metadata level 4.
     package var deletedTopics: Set<TopicID>
 
     package init(

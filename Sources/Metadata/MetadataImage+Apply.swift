@@ -150,9 +150,7 @@ extension MetadataImage {
         guard change.leader == nil || new.leaderEpoch > old.leaderEpoch else {
             throw .invalidPartition(change.id, "its leader epoch does not rise")
         }
-        if featureLevel >= MetadataFeatures.reassignments {
-            new.noteFormerReplicas(of: old, isLeaderComplete: change.electionReason != .unclean)
-        }
+        new.noteFormerReplicas(of: old, isLeaderComplete: change.electionReason != .unclean)
         if let rule = new.brokenRule { throw .invalidPartition(change.id, rule) }
         topics[change.id.topic]?.partitions[Int(change.id.partition)] = new.compacted
         index(change.id, from: old, to: new)

@@ -19,7 +19,7 @@ package struct MetadataImage: Equatable, Sendable {
     package var features: TreeDictionary<String, Int32> = [:]
     /// The first producer id that was never given to a broker.
     package internal(set) var nextProducerID: Int64 = 0
-    /// Empty below `MetadataFeatures.deletedTopics`.
+    /// The ids of the most recently deleted topics.
     package internal(set) var deletedTopics = DeletedTopics()
     package internal(set) var access = AccessImage()
 

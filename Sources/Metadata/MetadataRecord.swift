@@ -66,7 +66,7 @@ package struct PartitionChange: Equatable, Sendable {
     /// With `targetReplicas`: the controller has begun the reassignment by itself, to even out the load.
     package var isBalancing = false
     package var isPinned: Bool?
-    /// Why `leader` is named, from `MetadataFeatures.electionReasons` on.
+    /// Why `leader` is named.
     package var electionReason: ElectionReason?
 
     package init(

@@ -33,12 +33,11 @@ package struct PartitionState: Equatable, Sendable {
     /// Those of `eligibleLeaderReplicas` whose brokers have started without proof of a clean stop.
     ///
     /// The disk of such a broker may be in an earlier state, of which nothing on it tells: a virtual machine that was
-    /// restored from a snapshot looks like one that has crashed. Empty below `MetadataFeatures.unprovenReplicas`.
+    /// restored from a snapshot looks like one that has crashed.
     package var unprovenReplicas: [NodeID] = []
     /// Replicas that their brokers can't use, in the order of `replicas`.
     ///
-    /// They neither lead nor are in the ISR, whatever their brokers do. Empty below
-    /// `MetadataFeatures.offlineReplicas`.
+    /// They neither lead nor are in the ISR, whatever their brokers do.
     package var offlineReplicas: [NodeID]
     /// While the partition is reassigned, the replicas that it is to have in the end, the preferred leader first;
     /// else empty (KIP-455).

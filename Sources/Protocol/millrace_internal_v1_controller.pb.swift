@@ -62,9 +62,8 @@ package nonisolated struct WireRegisterBrokerRequest: Sendable {
   /// directories of the last registration may be absent here without being taken for lost.
   package var missingLogDirectories: Int32 = 0
 
-  /// The broker's own `flush.policy`, for topics that have none: commit, interval or os. A release that says so
-  /// also heeds `has_lost_directories`. Without it a broker that died, or has other directories, keeps no place
-  /// among the eligible leader replicas, but for a dead one as the last of them.
+  /// The broker's own `flush.policy`, for topics that have none: commit, interval or os. With another value a
+  /// broker that crashed stays an eligible leader replica only if it is the last one.
   package var flushPolicy: String = String()
 
   /// Its listeners besides the one at `host` and `port`, each as NAME://host:port.
@@ -88,7 +87,7 @@ package nonisolated struct WireRegisterBrokerRequest: Sendable {
 /// - with another policy, if it stopped cleanly. That proof does not hold for a replica that was marked offline
 ///   when the broker stopped; like one whose broker stopped without proof, it remains eligible only if nobody
 ///   else is.
-/// A directory that is offline is not lost. From metadata level 4 on, one that is lost changes nothing here: the
+/// A directory that is offline is not lost. One that is lost changes nothing here: the
 /// broker reports the replicas whose logs were lost with it.
 package nonisolated struct WireRegisterBrokerResponse: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
@@ -315,11 +314,9 @@ package nonisolated struct WireAlterPartitionResponse: Sendable {
 /// At most 10,000 replicas. Each is taken or refused by itself. A broker asks again until it is answered;
 /// a refusal is final, but for NOT_CONTROLLER.
 ///
-/// What was reported holds until the broker reports otherwise or registers anew. Below metadata level 3 it
-/// has its effect on leader, ISR and ELR at once, but is not written down: the next election may choose the
-/// replica again. So whenever the metadata contradict what it knows, a broker reports once more:
-/// - a replica that can't be used is not among the partition's offline replicas (from level 3 on), or leads,
-///   or is in the ISR;
+/// What was reported holds until the broker reports otherwise or registers anew. Whenever the metadata
+/// contradict what it knows, a broker reports once more:
+/// - a replica that can't be used is not among the partition's offline replicas, or leads, or is in the ISR;
 /// - a damaged one is still in the ELR while another replica leads. It is kept there for as long as no other
 ///   live replica is in the ISR or the ELR.
 package nonisolated struct WireReportReplicasRequest: Sendable {

@@ -129,7 +129,6 @@ package nonisolated struct WireMetadataRecord: Sendable {
     set {kind = .deletedTopics(newValue)}
   }
 
-  /// From level 5 on.
   package var access: WireAccessChange {
     get {
       if case .access(let v)? = kind {return v}
@@ -153,7 +152,6 @@ package nonisolated struct WireMetadataRecord: Sendable {
     case noOp(WireMetadataRecord.NoOp)
     case producerIds(WireMetadataRecord.ProducerIds)
     case deletedTopics(WireMetadataRecord.DeletedTopics)
-    /// From level 5 on.
     case access(WireAccessChange)
 
   }
@@ -304,15 +302,14 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var maxFeatureLevel: Int32 = 0
 
-    /// From level 3 on: directories that it has and could not open. Below, they are among
-    /// `log_directory_ids`.
+    /// Directories that it has and could not open.
     package var offlineLogDirectoryIds: [Data] = []
 
-    /// From level 4 on: directories that it had and that are gone. When it is unfenced, it has told which logs
+    /// Directories that it had and that are gone. When it is unfenced, it has told which logs
     /// were lost with them; they are forgotten then, unless others are offline.
     package var lostLogDirectoryIds: [Data] = []
 
-    /// From level 5 on: its listeners besides that for nodes, each as NAME://host:port.
+    /// Its listeners besides that for nodes, each as NAME://host:port.
     package var otherListeners: [String] = []
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -378,7 +375,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var topicID: Data = Data()
 
-    /// From level 2 on: the id of the request that created it, by which its repetition is known.
+    /// The id of the request that created it, by which its repetition is known.
     package var requestID: Data = Data()
 
     /// From level 7 on: the principal that its partitions count against; empty for ANONYMOUS.
@@ -423,22 +420,22 @@ package nonisolated struct WireMetadataRecord: Sendable {
 
     package var partitionEpoch: Int32 = 0
 
-    /// From level 3 on: replicas that their brokers can't use. They neither lead nor are in the ISR.
+    /// Replicas that their brokers can't use. They neither lead nor are in the ISR.
     package var offlineReplicas: [Int32] = []
 
-    /// From level 5 on, while the partition is reassigned: the replicas that it is to have in the end, and those
+    /// While the partition is reassigned: the replicas that it is to have in the end, and those
     /// of `replicas` that were added for it.
     package var targetReplicas: [Int32] = []
 
     package var addingReplicas: [Int32] = []
 
-    /// From level 5 on: brokers that had a replica, which was taken from them.
+    /// Brokers that had a replica, which was taken from them.
     package var formerReplicas: [WireMetadataRecord.FormerReplica] = []
 
-    /// From level 5 on: the controller has begun the reassignment by itself, to even out the load.
+    /// The controller has begun the reassignment by itself, to even out the load.
     package var isBalancing: Bool = false
 
-    /// From level 6 on: those of `eligible_leader_replicas` whose brokers have started without proof of a clean stop.
+    /// Those of `eligible_leader_replicas` whose brokers have started without proof of a clean stop.
     package var unprovenReplicas: [Int32] = []
 
     /// From level 7 on: an operator has chosen the replicas, and the controller does not change them by itself.
@@ -512,7 +509,6 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Clears the value of `leader`. Subsequent reads from it will return its default value.
     package mutating func clearLeader() {self._leader = nil}
 
-    /// From level 3 on.
     package var offlineReplicas: WireMetadataRecord.BrokerList {
       get {_offlineReplicas ?? WireMetadataRecord.BrokerList()}
       set {_offlineReplicas = newValue}
@@ -522,7 +518,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Clears the value of `offlineReplicas`. Subsequent reads from it will return its default value.
     package mutating func clearOfflineReplicas() {self._offlineReplicas = nil}
 
-    /// From level 4 on: the leader epoch that a leader which is set begins, if it is not just the next.
+    /// The leader epoch that a leader which is set begins, if it is not just the next.
     package var leaderEpoch: Int32 {
       get {_leaderEpoch ?? 0}
       set {_leaderEpoch = newValue}
@@ -532,7 +528,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Clears the value of `leaderEpoch`. Subsequent reads from it will return its default value.
     package mutating func clearLeaderEpoch() {self._leaderEpoch = nil}
 
-    /// From level 5 on. No target ends a reassignment.
+    /// No target ends a reassignment.
     package var targetReplicas: WireMetadataRecord.BrokerList {
       get {_targetReplicas ?? WireMetadataRecord.BrokerList()}
       set {_targetReplicas = newValue}
@@ -551,13 +547,13 @@ package nonisolated struct WireMetadataRecord: Sendable {
     /// Clears the value of `addingReplicas`. Subsequent reads from it will return its default value.
     package mutating func clearAddingReplicas() {self._addingReplicas = nil}
 
-    /// From level 5 on: why there is another leader, or none.
+    /// Why there is another leader, or none.
     package var electionReason: WireMetadataRecord.ElectionReason = .unspecified
 
     /// Counts where `target_replicas` is set: the same as in `Partition`.
     package var isBalancing: Bool = false
 
-    /// From level 6 on: one more of `Partition.unproven_replicas`. It is one until it leaves the eligible replicas.
+    /// One more of `Partition.unproven_replicas`. It is one until it leaves the eligible replicas.
     package var unprovenReplica: Int32 {
       get {_unprovenReplica ?? 0}
       set {_unprovenReplica = newValue}
@@ -700,7 +696,7 @@ package nonisolated struct WireMetadataRecord: Sendable {
     package init() {}
   }
 
-  /// From level 4 on, in snapshots only: topics that were deleted, in the order of their deletion. Their
+  /// In snapshots only: topics that were deleted, in the order of their deletion. Their
   /// logs may be removed wherever they turn up; those of other unknown topics may not.
   package nonisolated struct DeletedTopics: Sendable {
     // SwiftProtobuf.Message conformance is added in an extension below. See the

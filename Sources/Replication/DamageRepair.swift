@@ -12,19 +12,15 @@ package struct DamageRepair: Equatable, Sendable {
     package var assignment: PartitionAssignment
     /// Whether the controller has answered that it knows of the damage.
     package var isKnown: Bool
-    /// Whether the assignment notes which replicas are offline, so that the damage has to be noted there.
-    package var hasOfflineMarks: Bool
     /// Whether records are missing at the end and nothing is left of them, so that nothing is cut off.
     package var removesNothing: Bool
 
     package init(
-        local: NodeID, assignment: PartitionAssignment, isKnown: Bool, hasOfflineMarks: Bool,
-        removesNothing: Bool
+        local: NodeID, assignment: PartitionAssignment, isKnown: Bool, removesNothing: Bool
     ) {
         self.local = local
         self.assignment = assignment
         self.isKnown = isKnown
-        self.hasOfflineMarks = hasOfflineMarks
         self.removesNothing = removesNothing
     }
 
@@ -46,7 +42,7 @@ package struct DamageRepair: Equatable, Sendable {
     package var verdict: Verdict {
         guard isKnown, let leader = assignment.leader, leader != local,
             !assignment.isr.contains(local), !assignment.eligibleLeaderReplicas.contains(local),
-            !hasOfflineMarks || assignment.offlineReplicas.contains(local)
+            assignment.offlineReplicas.contains(local)
         else { return .keep }
         // Where nothing would be cut off, the leader need not have anything. It may have no record yet, and
         // take none before this replica is back in sync.

@@ -164,7 +164,15 @@ final class ReplicaCluster: Sendable {
         let registration = BrokerRegistration(
             id: id, incarnation: .random(), epoch: epoch, host: "127.0.0.1", port: server.port,
             rack: "r\(id)", fenced: false)
-        commit([.registerBroker(registration)])
+        // As in the controller, a registration clears the broker's offline marks.
+        let image = state.withLock { $0.image }
+        let cleared = image.partitions(on: id).sorted().compactMap { partition -> MetadataRecord? in
+            guard let offline = image.partition(partition)?.offlineReplicas, offline.contains(id)
+            else { return nil }
+            return .partitionChange(
+                PartitionChange(id: partition, offlineReplicas: offline.filter { $0 != id }))
+        }
+        commit(cleared + [.registerBroker(registration)])
         state.withLock { state in
             state.nodes[id] = node
             var delta = MetadataDelta()
@@ -309,7 +317,12 @@ final class ReplicaCluster: Sendable {
     func topicID(_ name: String) -> TopicID? { state.withLock { $0.image.topicIDs[name] } }
 
     func elect(_ leader: NodeID, isr: [NodeID], of id: TopicPartition) {
-        commit([.partitionChange(PartitionChange(id: id, isr: isr, leader: .broker(leader)))])
+        var change = PartitionChange(id: id, isr: isr, leader: .broker(leader))
+        let offline = state.withLock { $0.image.partition(id)?.offlineReplicas } ?? []
+        if offline.contains(where: isr.contains) {
+            change.offlineReplicas = offline.filter { !isr.contains($0) }
+        }
+        commit([.partitionChange(change)])
     }
 
     /// Waits until `broker` leads in the newest epoch: whether writes of an earlier one remain is not known.
@@ -334,7 +347,8 @@ final class ReplicaCluster: Sendable {
         for change in request.changes {
             let current = try partition(change.id)
             guard current.leader == request.broker, current.leaderEpoch == change.leaderEpoch,
-                current.partitionEpoch == change.partitionEpoch
+                current.partitionEpoch == change.partitionEpoch,
+                !change.isr.contains(where: { current.offlineReplicas.contains($0.broker) })
             else {
                 outcomes[change.id] = ISRProposalOutcome(refusal: .invalidUpdateVersion)
                 continue
@@ -360,32 +374,31 @@ final class ReplicaCluster: Sendable {
                 if replica.isLost { $0.lost[broker, default: []].insert(id) }
             }
             guard let current = state.withLock({ $0.image.partition(id) }) else { continue }
+            var change = PartitionChange(id: id)
+            let rest = current.isr.filter { $0 != broker }
+            var isOffline = reported != .online && current.replicas.contains(broker)
             if let logEpoch = replica.logEpoch, logEpoch > current.leaderEpoch {
                 // These metadata are too old to say who may lead. Said once, as every word on the leader makes a
                 // new leader epoch, which would soon pass that of the logs.
-                guard !current.isr.isEmpty || current.leader != nil else { continue }
-                commit([
-                    .partitionChange(
-                        PartitionChange(id: id, isr: [], leader: PartitionChange.NewLeader.none))
-                ])
+                if !current.isr.isEmpty || current.leader != nil {
+                    change.isr = []
+                    change.leader = PartitionChange.NewLeader.none
+                }
+            } else if reported == .full, rest.isEmpty || !current.isr.contains(broker) {
                 continue
+            } else if isOffline, current.isr.contains(broker) {
+                // The last in-sync replica stays in the ISR here, so it can't be marked.
+                if rest.isEmpty { isOffline = false } else { change.isr = rest }
+                if current.leader == broker {
+                    change.leader =
+                        rest.first.map { .broker($0) } ?? PartitionChange.NewLeader.none
+                }
             }
-            var change = PartitionChange(id: id)
-            if reported == .online, current.offlineReplicas.contains(broker) {
-                change.offlineReplicas = current.offlineReplicas.filter { $0 != broker }
-                commit([.partitionChange(change)])
+            if isOffline != current.offlineReplicas.contains(broker) {
+                change.offlineReplicas =
+                    current.offlineReplicas.filter { $0 != broker } + (isOffline ? [broker] : [])
             }
-            guard reported != .online, current.isr.contains(broker) else { continue }
-            let rest = current.isr.filter { $0 != broker }
-            if reported == .full {
-                if rest.isEmpty { continue }
-                change.offlineReplicas = current.offlineReplicas + [broker]
-            }
-            if !rest.isEmpty { change.isr = rest }
-            if current.leader == broker {
-                change.leader = rest.first.map { .broker($0) } ?? PartitionChange.NewLeader.none
-            }
-            commit([.partitionChange(change)])
+            if change != PartitionChange(id: id) { commit([.partitionChange(change)]) }
         }
         return report.accepted
     }

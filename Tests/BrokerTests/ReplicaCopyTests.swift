@@ -19,14 +19,10 @@ import Testing
         ])
     }
 
-    /// Metadata in which partitions can be reassigned, and a topic on brokers 1 and 2 with so much in each partition.
+    /// Creates a topic on brokers 1 and 2 with so much in each partition.
     private func begin(
         _ cluster: ReplicaCluster, partitions: Int = 1, batches: Int, of bytes: Int
     ) async throws -> [TopicPartition] {
-        cluster.commit([
-            .featureLevel(
-                name: MetadataFeatures.metadataVersion, level: MetadataFeatures.reassignments)
-        ])
         let topic = try cluster.createTopic("t", replicas: [1, 2])
         if partitions > 1 {
             cluster.commit(

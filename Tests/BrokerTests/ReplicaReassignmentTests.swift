@@ -8,9 +8,6 @@ import Testing
 /// Replicas that come to a broker, and go, while the partition is in use.
 @Suite("Reassigned replicas")
 struct ReplicaReassignmentTests {
-    private let level = MetadataRecord.featureLevel(
-        name: MetadataFeatures.metadataVersion, level: MetadataFeatures.reassignments)
-
     private func hasLog(_ broker: NodeID, _ cluster: ReplicaCluster) -> Bool {
         FileManager.default.fileExists(atPath: "\(cluster.directory)/\(broker)/t-0")
     }
@@ -36,7 +33,6 @@ struct ReplicaReassignmentTests {
     @Test("L26: a new replica copies the log, and that of the old one is deleted")
     func aReplicaMovesAndComesBack() async throws {
         try await ReplicaCluster.run { cluster in
-            cluster.commit([level])
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)
             for number in 0..<10 { _ = try await cluster.produce(["\(number)"], to: "t", at: 1) }
@@ -64,7 +60,6 @@ struct ReplicaReassignmentTests {
     @Test("A broker that was down when its replica was taken away deletes the log when it starts")
     func aLogGoesAtTheNextStart() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
-            cluster.commit([level])
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)
             _ = try await cluster.produce(["first"], to: "t", at: 1)
@@ -82,7 +77,6 @@ struct ReplicaReassignmentTests {
     @Test("A broker that can't tell how old the metadata are deletes no log of a former replica")
     func aLogIsKeptFromMetadataThatMayBeOlder() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
-            cluster.commit([level])
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)
             _ = try await cluster.produce(["first"], to: "t", at: 1)
@@ -134,7 +128,6 @@ struct ReplicaReassignmentTests {
     @Test("A log that knows of more than the metadata is set aside, and not deleted")
     func aNewerLogIsKept() async throws {
         try await ReplicaCluster.run { cluster in
-            cluster.commit([level])
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)
             // Broker 1 has led in a later epoch than the one in which its replica is said to have gone.
@@ -145,7 +138,7 @@ struct ReplicaReassignmentTests {
             _ = try await cluster.produce(["newest"], to: "t", at: 1)
             await cluster.stop(1)
             cluster.loseMetadata()
-            cluster.commit([level, .topic(id: topic, name: "t")])
+            cluster.commit([.topic(id: topic, name: "t")])
             cluster.commit([
                 .partition(id, PartitionState(replicas: [1, 2], isr: [1, 2], leader: 1)),
                 .partitionChange(

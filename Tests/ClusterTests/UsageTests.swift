@@ -55,7 +55,7 @@ extension ClusterTests {
                 ("storage format --standalone --no-initial-controllers", "one of"),
                 ("storage format --initial-controllers 1@h:1", "id@host:port:directory-id"),
                 ("storage format --directory-id x", "random-id"),
-                ("storage format --metadata-version 9", "1 to 7"),
+                ("storage format --metadata-version 9", "6 to 7"),
             ])
         func wrongArgumentsAreExplainedWithExitCode2(command: String, hint: String) async throws {
             let directory = try Cluster.temporaryDirectory()
@@ -106,7 +106,7 @@ extension ClusterTests {
             }
 
             let first = try await format(
-                "d", in: directory, "--standalone", "--metadata-version", "1")
+                "d", in: directory, "--standalone", "--metadata-version", "6")
             #expect(first.exitCode == 0, "\(first.errors)")
             let again = try await format("d", in: directory, "--standalone")
             #expect(again.exitCode == 1 && again.errors.contains("nothing was changed"))
@@ -118,7 +118,7 @@ extension ClusterTests {
             #expect(
                 try await Cluster.run(
                     "metadata", "show", "/features/metadata.version", "--snapshot", snapshot,
-                    in: directory) == "1")
+                    in: directory) == "6")
         }
 
         @Test func aBrokerIsFormattedForAClusterThatThereIs() async throws {

@@ -20,7 +20,7 @@ import Testing
 
     @Test func usersRulesAndQuotasOutliveTheLog() throws {
         var cluster = TestCluster()
-        try cluster.raiseLevel(to: MetadataFeatures.access)
+        try cluster.raiseLevel(to: 6)
         cluster.commit(try cluster.state.alterAccess(changes))
         let records = try Array(cluster.image.snapshotRecords()).map {
             try MetadataRecord(decoding: $0.encoded())
@@ -90,7 +90,7 @@ import Testing
 
     @Test func oneBadChangeRefusesAll() throws {
         var cluster = TestCluster()
-        try cluster.raiseLevel(to: MetadataFeatures.access)
+        try cluster.raiseLevel(to: 6)
         let bad = changes + [.roles(user: "ANONYMOUS", ["r"])]
         #expect(refusal { _ = try cluster.state.alterAccess(bad) } == .invalidRequest)
     }

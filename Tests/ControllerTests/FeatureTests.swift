@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    /// At level 1, with brokers 1 and 2 that support all that this release does.
+    /// At level 6, with brokers 1 and 2 that support all that this release does.
     private func cluster() throws -> TestCluster {
         var cluster = TestCluster()
         cluster.commit(cluster.state.takeOver())
@@ -41,66 +41,67 @@ import Testing
         var cluster = TestCluster()
         cluster.commit(cluster.state.takeOver())
         cluster.commit(cluster.state.takeOver())
-        #expect(cluster.log == [.featureLevel(name: "metadata.version", level: 1)])
-        #expect(cluster.image.featureLevel == 1)
+        #expect(cluster.log == [.featureLevel(name: "metadata.version", level: 6)])
+        #expect(cluster.image.featureLevel == 6)
     }
 
     @Test func levelRisesOnceEveryNodeSupportsIt() throws {
         var cluster = try cluster()
-        try update(&cluster, 2, HeardLevels(voters: [100: 1...2]))
-        #expect(cluster.image.featureLevel == 2)
+        try update(&cluster, 7, HeardLevels(voters: [100: 6...7]))
+        #expect(cluster.image.featureLevel == 7)
         let records = cluster.log.count
-        try update(&cluster, 2, HeardLevels())
+        try update(&cluster, 7, HeardLevels())
         #expect(cluster.log.count == records)
     }
 
     @Test func withoutALevelItIsTheHighestThatEveryNodeSupports() throws {
         var cluster = try cluster()
-        try cluster.start(3, levels: 1...1)
-        try update(&cluster, nil, HeardLevels(voters: [100: 1...2]))
-        #expect(cluster.image.featureLevel == 1)
+        try cluster.start(3, levels: 1...6)
+        try update(&cluster, nil, HeardLevels(voters: [100: 6...7]))
+        #expect(cluster.image.featureLevel == 6)
         cluster.kill(3)
         try cluster.start(3)
-        try update(&cluster, nil, HeardLevels(voters: [100: 1...2]))
-        #expect(cluster.image.featureLevel == 2)
+        try update(&cluster, nil, HeardLevels(voters: [100: 6...7]))
+        #expect(cluster.image.featureLevel == 7)
     }
 
     @Test func voterThatWasNotHeardFromOrIsTooOldHoldsTheLevelBack() throws {
         var cluster = try cluster()
         let silent = message {
-            try update(&cluster, 2, HeardLevels(voters: [100: 1...2, 101: nil]))
+            try update(&cluster, 7, HeardLevels(voters: [100: 6...7, 101: nil]))
         }
         #expect(try #require(silent).contains("controller 101 has not said"))
         let old = message {
-            try update(&cluster, 2, HeardLevels(voters: [100: 1...2, 101: 1...1]))
+            try update(&cluster, 7, HeardLevels(voters: [100: 6...7, 101: 1...6]))
         }
-        #expect(try #require(old).contains("controller 101 supports metadata.version level 1"))
-        #expect(cluster.image.featureLevel == 1)
+        #expect(
+            try #require(old).contains("controller 101 supports metadata.version levels 1 to 6"))
+        #expect(cluster.image.featureLevel == 6)
     }
 
-    @Test func brokerThatIsTooOldOrUnknownHoldsTheLevelBack() throws {
+    @Test func brokerThatIsTooOldHoldsTheLevelBack() throws {
         var cluster = try cluster()
-        try cluster.start(3, levels: 1...1)
-        let heard = HeardLevels(voters: [100: 1...2])
-        let old = message { try update(&cluster, 2, heard) }
-        #expect(try #require(old).contains("broker 3 supports metadata.version level 1"))
+        try cluster.start(3, levels: 1...6)
+        let heard = HeardLevels(voters: [100: 6...7])
+        let old = message { try update(&cluster, 7, heard) }
+        #expect(try #require(old).contains("broker 3 supports metadata.version levels 1 to 6"))
+    }
 
-        // A new controller has to be told: at level 1 registrations don't say.
-        try cluster.failOver()
-        let unknown = message { try update(&cluster, 2, heard) }
+    @Test func brokerWhoseRegistrationHasNoLevelsHasToBeHeardFrom() throws {
+        var cluster = try cluster()
+        var registration = try #require(cluster.image.brokers[1])
+        registration.featureLevels = nil
+        try cluster.commitAndFailOver([[.registerBroker(registration)]])
+        let unknown = message { try update(&cluster, 7, HeardLevels()) }
         #expect(try #require(unknown).contains("broker 1 has not said"))
-        try update(
-            &cluster, 2,
-            HeardLevels(voters: [100: 1...2], observers: [1: 1...2, 2: 1...2, 3: 1...2]))
-        #expect(cluster.image.featureLevel == 2)
+        try update(&cluster, 7, HeardLevels(observers: [1: 6...7]))
+        #expect(cluster.image.featureLevel == 7)
     }
 
-    @Test func fromLevelTwoOnRegistrationsSayWhatTheirBrokerSupports() throws {
+    @Test func brokerOfRelease090RegistersWithItsLevels() throws {
         var cluster = try cluster()
-        #expect(cluster.image.brokers[1]?.featureLevels == nil)
-        try cluster.raiseLevel(to: 2)
-        try cluster.start(3)
-        #expect(cluster.image.brokers[3]?.featureLevels == MetadataFeatures.supported)
+        try cluster.start(3, levels: 1...6)
+        #expect(cluster.image.brokers[3]?.featureLevels == 1...6)
         #expect(try cluster.replayed() == cluster.image)
     }
 
@@ -130,24 +131,24 @@ import Testing
 
     @Test func descriptionTellsTheLevelAndWhatAllNodesSupport() throws {
         var cluster = try cluster()
-        try cluster.start(3, levels: 1...1)
-        let described = cluster.state.describeFeatures(heard: HeardLevels(voters: [100: 1...2]))
+        try cluster.start(3, levels: 1...6)
+        let described = cluster.state.describeFeatures(heard: HeardLevels(voters: [100: 6...7]))
         #expect(
             described == [
-                FeatureDescription(name: name, finalizedLevel: 1, supportedLevels: 1...1)
+                FeatureDescription(name: name, finalizedLevel: 6, supportedLevels: 6...6)
             ])
     }
 
     @Test func brokerThatDoesNotUnderstandTheMetadataIsRefused() throws {
         var cluster = try cluster()
-        try cluster.raiseLevel(to: 2)
+        try cluster.raiseLevel(to: 7)
         #expect(
-            refusal { try cluster.register(cluster.request(3, levels: 1...1)) }
+            refusal { try cluster.register(cluster.request(3, levels: 1...6)) }
                 == .unsupportedVersion)
         #expect(
-            refusal { try cluster.register(cluster.request(3, levels: 3...5)) }
+            refusal { try cluster.register(cluster.request(3, levels: 8...9)) }
                 == .unsupportedVersion)
-        try cluster.register(cluster.request(3, levels: 2...3))
+        try cluster.register(cluster.request(3, levels: 7...8))
     }
 
     @Test func levelBeyondThisReleaseStopsWhoeverReadsIt() {

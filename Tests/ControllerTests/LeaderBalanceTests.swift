@@ -12,7 +12,7 @@ import Testing
     /// Ten partitions that broker 1 should lead, of which broker 2 leads the first four; all are in sync.
     init() throws {
         cluster = try TestCluster(brokers: 3)
-        try cluster.raiseLevel(to: MetadataFeatures.electionReasons)
+        try cluster.raiseLevel(to: 6)
         try cluster.create("t", assignments: Array(repeating: [1, 2, 3], count: 4))
         cluster.kill(1)
         try cluster.heartbeat(1)

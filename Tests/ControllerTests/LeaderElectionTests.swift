@@ -87,14 +87,6 @@ import Testing
         #expect(try cluster.partition("t").eligibleLeaderReplicas == [3])
     }
 
-    @Test("C5") mutating func cleanStopWithANewLogDirectoryIsNoProof() throws {
-        for id in [1, 2, 3] as [NodeID] { try cluster.stop(id) }
-        try cluster.start(
-            2, previous: cluster.epoch(2), directories: [DirectoryID(high: 1, low: 1)])
-        #expect(try cluster.partition("t").leader == nil)
-        #expect(try cluster.partition("t").eligibleLeaderReplicas == [3])
-    }
-
     @Test("L16") mutating func elrMemberLeadsWhenTheLastInSyncReplicaCrashed() throws {
         cluster.flushPolicy = .os
         cluster.kill(1)
@@ -121,7 +113,9 @@ import Testing
     @Test("L17") mutating func withoutAnyCandidateThePartitionStaysOffline() throws {
         for id in [1, 2, 3] as [NodeID] { cluster.kill(id) }
         for id in [1, 2, 3] as [NodeID] {
-            try cluster.start(id, directories: [DirectoryID(high: 2, low: 2)])
+            try cluster.register(cluster.request(id, directories: [DirectoryID(high: 2, low: 2)]))
+            try cluster.report(id, .online, isLost: true, "t")
+            try cluster.heartbeat(id)
         }
         let state = try cluster.partition("t")
         #expect(state.leader == nil && state.isr == [] && state.eligibleLeaderReplicas == [])

@@ -14,7 +14,7 @@ import Testing
 
     init() throws {
         cluster = try TestCluster(brokers: 3)
-        try cluster.raiseLevel(to: MetadataFeatures.reassignments)
+        try cluster.raiseLevel(to: 6)
         topic = try cluster.create("t", partitions: 12, replicas: 3)
         try cluster.start(4)
     }

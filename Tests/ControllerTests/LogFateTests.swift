@@ -18,7 +18,7 @@ extension LogFates {
     @Test("A log is deleted only because its topic is known to be deleted")
     func onlyADeletionDeletes() throws {
         var cluster = try TestCluster(brokers: 3)
-        try cluster.raiseLevel(to: 4)
+        try cluster.raiseLevel(to: 6)
         let kept = try cluster.create("kept", assignments: [[1, 2]])
         let gone = try cluster.create("gone", assignments: [[1, 2]])
         cluster.commit(try cluster.state.deleteTopic(named: "gone"))
@@ -38,7 +38,7 @@ extension LogFates {
         "Below level 4 only the record of a deletion counts, and not that a topic is missing later")
     func deletionsOfLowerLevels() throws {
         var cluster = try TestCluster(brokers: 1)
-        try cluster.raiseLevel(to: 3)
+        try cluster.commitAndFailOver([[.featureLevel(name: "metadata.version", level: 3)]])
         let topic = try cluster.create("t")
         let before = cluster.image
         cluster.commit(try cluster.state.deleteTopic(named: "t"))

@@ -12,7 +12,7 @@ import Testing
     init() throws {
         var cluster = TestCluster()
         cluster.commit(cluster.state.takeOver())
-        try cluster.raiseLevel(to: 2)
+        try cluster.raiseLevel(to: 6)
         for id in [1, 2, 10] as [NodeID] { try cluster.start(id, rack: "r\(id)") }
         try cluster.create("t", configs: ["retention.ms": "5"], assignments: [[2, 1], [10, 1]])
         try cluster.create("a")
@@ -64,7 +64,7 @@ import Testing
         #expect(try value("/configs/topics/t/retention.ms") == "\"5\"")
         #expect(try value("/configs/brokers/2/fetch.max.bytes") == "\"2048\"")
         #expect(try value("/configs/cluster/flush.policy") == "\"os\"")
-        #expect(try value("/features/metadata.version") == "2")
+        #expect(try value("/features/metadata.version") == "6")
         #expect(try value("/producerIds/next") == "1000")
         #expect(
             try value("/topics/t/partitions/1")

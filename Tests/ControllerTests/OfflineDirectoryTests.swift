@@ -14,7 +14,7 @@ import Testing
 
     init() throws {
         cluster = TestCluster()
-        try cluster.raiseLevel(to: 3)
+        try cluster.raiseLevel(to: 6)
         try cluster.start(1)
         try cluster.start(2, directories: Self.directories)
         try cluster.start(3)
@@ -74,7 +74,7 @@ import Testing
 
     @Test("C5") mutating func directoryThatIsSimplyGoneIsLost() throws {
         try restart { $0.directories = [Self.directories[0]] }
-        #expect(try eligible == [3])
+        #expect(cluster.image.brokers[2]?.lostDirectories == [Self.directories[1]])
         #expect(cluster.image.brokers[2]?.offlineDirectories == [])
     }
 
@@ -83,15 +83,7 @@ import Testing
             $0.directories = []
             $0.missingDirectories = 1
         }
-        #expect(try eligible == [3])
-    }
-
-    @Test("C5") mutating func newDirectoryMayBeALostOneReplaced() throws {
-        try restart {
-            $0.directories = [Self.directories[0], DirectoryID(high: 1, low: 3)]
-            $0.missingDirectories = 1
-        }
-        #expect(try eligible == [3])
+        #expect(cluster.image.brokers[2]?.lostDirectories == Self.directories)
     }
 
     @Test("C5") mutating func afterACrashOfflineDirectoriesAreNoProof() throws {
@@ -154,20 +146,6 @@ import Testing
         try cluster.stop(2)
         try again { _ in }
         #expect(try eligible == [] && cluster.partition("t").leader == 3)
-    }
-
-    @Test mutating func belowItsLevelOfflineDirectoriesAreListedWithTheOthers() throws {
-        cluster = TestCluster()
-        try cluster.raiseLevel(to: 2)
-        try cluster.start(2, directories: Self.directories)
-        try cluster.stop(2)
-        try again {
-            $0.directories = [Self.directories[1]]
-            $0.missingDirectories = 1
-        }
-        let known = try #require(cluster.image.brokers[2])
-        #expect(Set(known.directories) == Set(Self.directories))
-        #expect(known.offlineDirectories == [])
     }
 
     @Test mutating func directoryIsEitherOpenOrOffline() {

@@ -12,7 +12,7 @@ import Testing
 
     init() throws {
         cluster = try TestCluster(brokers: 3)
-        try cluster.raiseLevel(to: 3)
+        try cluster.raiseLevel(to: 6)
         try cluster.create("t", assignments: [[1, 2, 3]])
     }
 
@@ -182,19 +182,6 @@ import Testing
         #expect(cluster.image.leaderCount(of: 1) == 1 && cluster.image.leaderCount(of: 2) == 40)
         cluster.commit(try cluster.state.deleteTopic(named: "many"))
         #expect(cluster.image.offlineCount(of: 1) == 0)
-    }
-
-    @Test mutating func belowItsLevelAReportHasItsEffectAndIsNotWrittenDown() throws {
-        cluster = try TestCluster(brokers: 2)
-        try cluster.raiseLevel(to: 2)
-        try cluster.create("old", assignments: [[1, 2]])
-        try cluster.report(1, .offline, "old")
-        #expect(try cluster.partition("old").leader == 2)
-        #expect(try cluster.partition("old").isr == [2])
-        #expect(try cluster.partition("old").offlineReplicas == [])
-        try cluster.report(2, .offline, "old")
-        #expect(try cluster.partition("old").leader == nil)
-        #expect(try cluster.replayed() == cluster.image)
     }
 
     @Test func marksAreOfReplicasThatNeitherLeadNorAreInSync() {

@@ -8,7 +8,7 @@ import Testing
 @Suite struct ProducerIDTests {
     @Test("C14") func blocksFollowEachOtherAcrossControllers() throws {
         var cluster = try TestCluster(brokers: 2)
-        try cluster.raiseLevel(to: 2)
+        try cluster.raiseLevel(to: 6)
         func next(_ id: NodeID) throws -> ProducerIDBlock {
             cluster.commit(
                 try cluster.state.allocateProducerIDs(broker: id, epoch: cluster.epoch(id)))
@@ -22,7 +22,7 @@ import Testing
 
     @Test func otherBrokerEpochsGetNone() throws {
         var cluster = try TestCluster(brokers: 1)
-        try cluster.raiseLevel(to: 2)
+        try cluster.raiseLevel(to: 6)
         for epoch in [cluster.epoch(1).rawValue - 1, cluster.epoch(1).rawValue + 1] {
             let code = refusal {
                 _ = try cluster.state.allocateProducerIDs(broker: 1, epoch: BrokerEpoch(epoch))
@@ -33,14 +33,5 @@ import Testing
             refusal {
                 _ = try cluster.state.allocateProducerIDs(broker: 9, epoch: 0)
             } == .staleBrokerEpoch)
-    }
-
-    @Test func levelOneKnowsNoProducerIDs() throws {
-        var cluster = try TestCluster(brokers: 1)
-        try cluster.raiseLevel(to: 1)
-        #expect(
-            refusal {
-                _ = try cluster.state.allocateProducerIDs(broker: 1, epoch: cluster.epoch(1))
-            } == .unsupportedVersion)
     }
 }

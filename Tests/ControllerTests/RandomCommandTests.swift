@@ -13,9 +13,7 @@ import Testing
     func rulesHoldAndReplayGivesTheSameImage(_ seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = TestCluster(seed: UInt64(seed))
-        if seed % 4 > 0 { try cluster.raiseLevel(to: 3) }
-        if seed % 4 > 1 { try cluster.raiseLevel(to: 4) }
-        if seed % 4 > 2 { try cluster.raiseLevel(to: 6) }
+        try cluster.raiseLevel(to: 6)
         for _ in 0..<300 { try cluster.step(&random) }
         #expect(try cluster.replayed() == cluster.image, "seed \(seed)")
     }
@@ -26,9 +24,7 @@ import Testing
         var random = SeededGenerator(seed: UInt64(seed))
         var cluster = TestCluster(seed: UInt64(seed))
         cluster.cuts = SeededGenerator(seed: UInt64(seed))
-        if seed % 4 > 0 { try cluster.raiseLevel(to: 3) }
-        if seed % 4 > 1 { try cluster.raiseLevel(to: 4) }
-        if seed % 4 > 2 { try cluster.raiseLevel(to: 6) }
+        try cluster.raiseLevel(to: 6)
         for id in 1...5 as ClosedRange<Int32> { try cluster.start(NodeID(id)) }
         for number in 0..<4 { try cluster.create("t\(number)", partitions: 6) }
         cluster.limitBatches(to: 300)
@@ -41,7 +37,7 @@ import Testing
         func records() throws -> [MetadataRecord] {
             var random = SeededGenerator(seed: 77)
             var cluster = TestCluster(seed: 77)
-            try cluster.raiseLevel(to: 3)
+            try cluster.raiseLevel(to: 6)
             for _ in 0..<300 { try cluster.step(&random) }
             return cluster.log
         }
@@ -99,10 +95,7 @@ extension TestCluster {
             case 11:
                 try alterConfigsAtRandom(&random)
             case 12:
-                if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 2) }
-                if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 3) }
-                if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 4) }
-                if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 6) }
+                if Int.random(in: 0..<10, using: &random) == 0 { try raiseLevel(to: 7) }
                 commit(
                     try state.allocateProducerIDs(broker: broker, epoch: epoch(broker)))
             case 13, 14:

@@ -12,7 +12,7 @@ import Testing
 
     init() throws {
         cluster = try TestCluster(brokers: 6)
-        try cluster.raiseLevel(to: MetadataFeatures.reassignments)
+        try cluster.raiseLevel(to: 6)
         try cluster.create("t", assignments: [[1, 2, 3]])
     }
 
@@ -204,18 +204,6 @@ import Testing
                 .unknownTopicOrPartition, .unknownTopicOrPartition, nil,
             ])
         #expect(try cluster.partition("t").targetReplicas == [1, 2, 4])
-    }
-
-    @Test func belowTheLevelThatKnowsItNothingIsReassigned() throws {
-        var cluster = try TestCluster(brokers: 2)
-        try cluster.raiseLevel(to: 4)
-        try cluster.create("t", assignments: [[1]])
-        let code = refusal {
-            _ = try cluster.state.reassign([
-                ReassignmentRequest(topic: "t", partition: 0, replicas: [2])
-            ])
-        }
-        #expect(code == .unsupportedVersion)
     }
 
     @Test mutating func aTopicThatIsDeletedMeanwhileLeavesNothing() throws {

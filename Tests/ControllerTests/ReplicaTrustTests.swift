@@ -87,9 +87,9 @@ import Testing
     }
 
     @Test(
-        "C5: an older release that does not name its flush policy is trusted after a clean stop only"
+        "C5: a broker with an unknown flush policy is trusted after a clean stop only"
     )
-    mutating func releaseThatDoesNotSay() throws {
+    mutating func unknownFlushPolicy() throws {
         cluster.flushPolicy = nil
         killAll()
         try cluster.start(2)

@@ -17,9 +17,6 @@ struct TestCluster {
     private(set) var cutCount = 0
     /// Bytes of the records in the largest batch so far.
     private(set) var largestBatch = 0
-    /// Below the level that can write it down, a replica that was reported offline is forgotten by the
-    /// next decision, which may elect it.
-    private var hasUnwrittenReports = false
 
     /// What brokers say that they do for topics without a flush policy.
     var flushPolicy: FlushPolicy? = .commit
@@ -78,7 +75,7 @@ struct TestCluster {
         }
         state.adopt(result)
         #expect(state.image == committed)
-        if !hasUnwrittenReports { checkElections(state.image) }
+        checkElections(state.image)
         return result.reply
     }
 
@@ -204,7 +201,6 @@ struct TestCluster {
         _ broker: NodeID, _ state: ReplicaReport.State?, isLost: Bool = false,
         logEnd: LogEnd? = nil, _ partitions: [TopicPartition]
     ) throws -> ReplicaReportReply {
-        if image.featureLevel < MetadataFeatures.offlineReplicas { hasUnwrittenReports = true }
         let result = try self.state.reportReplicas(
             ReplicaReport(
                 broker: broker, epoch: epoch(broker),

@@ -18,7 +18,7 @@ import Testing
 
     @Test func aRepeatedCommandIsAnsweredLikeTheFirst() throws {
         var cluster = try TestCluster(brokers: 3)
-        try cluster.raiseLevel(to: 2)
+        try cluster.raiseLevel(to: 6)
         let topic = NewTopic(name: "t", request: UniqueID(high: 1, low: 2), partitions: 2)
         let first = cluster.commit(try cluster.state.createTopic(topic))
         let image = cluster.image
@@ -39,7 +39,7 @@ import Testing
     @Test("C12: a repetition that comes after the deletion makes another topic")
     func aLateRepetitionNeverGivesAnIdAgain() throws {
         var cluster = try TestCluster(brokers: 3)
-        try cluster.raiseLevel(to: 2)
+        try cluster.raiseLevel(to: 6)
         let topic = NewTopic(name: "t", request: UniqueID(high: 1, low: 2))
         let first = cluster.commit(try cluster.state.createTopic(topic))
         cluster.commit(try cluster.state.deleteTopic(named: "t", id: first.id))

@@ -13,7 +13,7 @@ import Testing
     private var cluster = TestCluster()
 
     init() throws {
-        try cluster.raiseLevel(to: MetadataFeatures.unprovenReplicas)
+        try cluster.raiseLevel(to: 6)
         for id in [1, 2, 3] as [NodeID] { try cluster.start(id) }
         try cluster.create("t", assignments: [[1, 2, 3]])
         for id in [1, 2, 3] as [NodeID] { cluster.kill(id) }

@@ -68,6 +68,28 @@ import Testing
         #expect(answers.list == ["REQUEST_TIMED_OUT", "epoch 3"])
     }
 
+    private func commitLevels(_ levels: Int32...) {
+        let records = levels.map {
+            MetadataRecord.featureLevel(name: MetadataFeatures.metadataVersion, level: $0).encoded()
+        }
+        controller.committed(FakeLog.batch(at: 0, epoch: 1, records: records))
+    }
+
+    @Test func controllerOfAClusterBelowTheSupportedLevelsStopsAndWritesNothing() {
+        var messages: [String] = []
+        controller.onFailure = { messages.append("\($0)") }
+        commitLevels(5)
+        controller.startedLeading(epoch: 2)
+        #expect(!controller.isActive && log.uncommitted.isEmpty)
+        #expect(messages.count == 1 && messages.first?.contains("release 0.9.0") == true)
+    }
+
+    @Test func logThatBeginsBelowTheSupportedLevelsIsReplayed() {
+        commitLevels(1, 6)
+        lead(2)
+        #expect(controller.isActive && controller.committed.featureLevel == 6)
+    }
+
     @Test func changeThatTheLogDoesNotTakeIsRefused() {
         lead()
         log.isLeader = false

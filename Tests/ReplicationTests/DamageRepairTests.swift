@@ -11,7 +11,7 @@ struct DamageRepairTests {
             assignment: PartitionAssignment(
                 replicas: [1, 2, 3], isr: [2, 3], offlineReplicas: [1], leader: 2, leaderEpoch: 4,
                 partitionEpoch: 7),
-            isKnown: true, hasOfflineMarks: true, removesNothing: false)
+            isKnown: true, removesNothing: false)
         change(&repair)
         return repair.verdict
     }
@@ -47,19 +47,11 @@ struct DamageRepairTests {
             assignment: PartitionAssignment(
                 replicas: [1, 2], isr: [], offlineReplicas: [1], leader: nil, leaderEpoch: 4,
                 partitionEpoch: 7),
-            isKnown: true, hasOfflineMarks: true, removesNothing: true)
+            isKnown: true, removesNothing: true)
         for eligible in [[], [1], [2], [1, 2]] as [[NodeID]] {
             repair.assignment.eligibleLeaderReplicas = eligible
             #expect(repair.isOnlyCandidate == (eligible == [1]))
         }
-    }
-
-    @Test func olderMetadataHaveNoMarks() {
-        let verdict = repair { repair in
-            repair.hasOfflineMarks = false
-            repair.assignment.offlineReplicas = []
-        }
-        #expect(verdict == .ask(2))
     }
 
     /// The log is damaged from 50 on, starts at 10, and 80 was committed.

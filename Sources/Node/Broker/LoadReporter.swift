@@ -20,8 +20,6 @@ final class LoadReporter: @unchecked Sendable {
     private static let maxPartitions = 10_000
     /// So often also replicas without traffic are looked at: retention makes them smaller.
     private static let looksBetweenWalks = 60
-    /// How often a controller is asked that does not know what this is, as its successor may.
-    private static let looksWhileUnsupported = 12
 
     private let replicas: ReplicaManager
     private let directoryIDs: [String: DirectoryID]
@@ -38,7 +36,6 @@ final class LoadReporter: @unchecked Sendable {
     private var looks = 0
     /// The controller is to be told everything.
     private var isNew = true
-    private var looksToSkip = 0
 
     /// - Parameter directoryIDs: those of the log directories, by path.
     init(
@@ -71,10 +68,6 @@ final class LoadReporter: @unchecked Sendable {
     private func look() {
         askDisks()
         guard !isReporting, replicas.brokerEpoch != .none else { return }
-        guard looksToSkip == 0 else {
-            looksToSkip -= 1
-            return
-        }
         isReporting = true
         looks += 1
         let isComplete = isNew
@@ -109,9 +102,8 @@ final class LoadReporter: @unchecked Sendable {
                 if !wantsAll, !rest.isEmpty, timer != nil {
                     return self.report(rest, isComplete: false)
                 }
-            case .failure(let error):
+            case .failure:
                 isNew = true
-                if error.status == .unimplemented { looksToSkip = Self.looksWhileUnsupported }
             }
             isReporting = false
         }

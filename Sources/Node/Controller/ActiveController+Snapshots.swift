@@ -51,7 +51,8 @@ extension ActiveController {
             guard case .featureLevel(let name, let level)? = try? MetadataRecord(decoding: bytes),
                 name == MetadataFeatures.metadataVersion
             else { continue }
-            return level
+            // A new cluster has no data yet, so it can skip a level that is no longer supported.
+            return max(level, MetadataFeatures.supported.lowerBound)
         }
         return MetadataFeatures.supported.lowerBound
     }

@@ -342,8 +342,25 @@ final class ActiveController: QuorumListener, @unchecked Sendable {
 
     func leaderChanged(_ leader: NodeID?, epoch: LeaderEpoch) { onLeaderChange?() }
 
+    /// Stops this controller if the cluster is at a metadata level below the supported ones.
+    ///
+    /// Call it only when the committed log is applied: the log of an upgraded cluster may begin at a lower level.
+    func checkMetadataLevel() {
+        let (level, lowest) = (committed.featureLevel, MetadataFeatures.supported.lowerBound)
+        guard !hasFailed, level > 0, level < lowest else { return }
+        let error = Failure(
+            .unsupportedVersion,
+            "the cluster is at metadata.version \(level), and this release needs \(lowest) or higher; "
+                + "start this node with release 0.9.0, run `millrace cluster upgrade`, and then upgrade again"
+        )
+        logger.critical("unsupported metadata level", metadata: ["error": "\(error)"])
+        hasFailed = true
+        onFailure?(error)
+    }
+
     func startedLeading(epoch: LeaderEpoch) {
         eventLoop.preconditionInEventLoop()
+        checkMetadataLevel()
         // This node is about to stop. Until then no controller is active, which is better than one that acts on a wrong
         // image.
         guard !hasFailed else { return }

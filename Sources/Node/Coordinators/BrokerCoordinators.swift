@@ -17,16 +17,16 @@ struct BrokerCoordinators: Sendable {
         _ environment: CoordinatorEnvironment, metadata: BrokerMetadata, logger: Logger,
         create: @escaping @Sendable (String) async throws -> Void
     ) {
-        func make<State>(from level: Int32 = 0) -> Coordinators<State> {
+        func make<State>() -> Coordinators<State> {
             let topic = CoordinatorTopic(logger: logger) { [name = State.topic] in
                 try await create(name)
             }
-            return Coordinators(environment, metadata: metadata, topic: topic, from: level)
+            return Coordinators(environment, metadata: metadata, topic: topic)
         }
         self.environment = environment
         groups = make()
-        transactions = make(from: MetadataFeatures.transactions)
-        queues = make(from: MetadataFeatures.shareGroups)
+        transactions = make()
+        queues = make()
         queueRegistry = QueueRegistry(environment)
     }
 

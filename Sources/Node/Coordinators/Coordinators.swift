@@ -23,8 +23,6 @@ final class Coordinators<State: CoordinatedState>: Sendable {
     let environment: CoordinatorEnvironment
     let metadata: BrokerMetadata
     private let topic: CoordinatorTopic
-    /// The level of `metadata.version` from which on all brokers can coordinate these.
-    private let level: Int32
     // A lock, because connections look partitions up on any loop; held for that only.
     private let partitions = Mutex<[Int32: CoordinatorPartition<State>]>([:])
 
@@ -33,13 +31,11 @@ final class Coordinators<State: CoordinatedState>: Sendable {
     private static var pause: TimeAmount { .milliseconds(50) }
 
     init(
-        _ environment: CoordinatorEnvironment, metadata: BrokerMetadata, topic: CoordinatorTopic,
-        from level: Int32 = 0
+        _ environment: CoordinatorEnvironment, metadata: BrokerMetadata, topic: CoordinatorTopic
     ) {
         self.environment = environment
         self.metadata = metadata
         self.topic = topic
-        self.level = level
     }
 
     var local: NodeID { environment.nodeID }
@@ -192,18 +188,6 @@ final class Coordinators<State: CoordinatedState>: Sendable {
         let image = metadata.current
         guard let partitions = image.topic(named: State.topic)?.partitions, !partitions.isEmpty
         else {
-            if level > 0 {
-                // A broker that has only started knows no level.
-                guard let agreed = image.features[MetadataFeatures.metadataVersion] else {
-                    return .notYet(aboutToCoordinate)
-                }
-                guard agreed >= level else {
-                    throw Failure(
-                        .unsupportedVersion,
-                        "not all brokers may be able to coordinate \(State.subject); when they have this release,"
-                            + " run: millrace cluster upgrade")
-                }
-            }
             let reason = topic.make().map { ": \($0.message)" } ?? "; try again in a moment"
             return .notYet(
                 Failure(

@@ -24,7 +24,7 @@ extension PartitionSimulation {
             return nil
         }
         let decision = DamageRepair(
-            local: id, assignment: assignment, isKnown: damage.isKnown, hasOfflineMarks: true,
+            local: id, assignment: assignment, isKnown: damage.isKnown,
             removesNothing: false)
         switch decision.verdict {
         case .keep:
