@@ -129,7 +129,7 @@ struct PartitionListenerTests {
             let diary = Diary { [weak replica] epoch in
                 guard epoch == old, let replica, var assignment = replica.assignment else { return }
                 assignment.leaderEpoch = old.next
-                replica.handle(.assigned(assignment, replica.settings, hasOfflineMarks: false))
+                replica.handle(.assigned(assignment, replica.settings))
             }
             try await follow("t", at: 1, of: cluster, with: diary)
             try await cluster.eventually("it has loaded anew") { diary.isLoaded(in: old.next) }

@@ -137,7 +137,7 @@ extension Replica {
         }
         let repair = DamageRepair(
             local: environment.nodeID, assignment: assignment, isKnown: isKnown,
-            hasOfflineMarks: hasOfflineMarks, removesNothing: damaged.endsThere)
+            removesNothing: damaged.endsThere)
         if damaged.lacksOnlyUnsynced, repair.isOnlyCandidate {
             // As after a power loss: the flush policy has accepted this loss, and no replica has more.
             return cutDamage(damaged, from: environment.nodeID)

@@ -31,8 +31,6 @@ final class Replica: @unchecked Sendable {
     var phase = ReplicaPhase.opening
     /// What the metadata say of the partition.
     var assignment: PartitionAssignment?
-    /// Whether the metadata note which replicas are offline.
-    var hasOfflineMarks = false
     var settings: ReplicaSettings
     /// The last known high watermark, also while nobody leads.
     var highWatermark: Offset = 0
@@ -302,7 +300,7 @@ final class Replica: @unchecked Sendable {
         if assignment.leader == local || assignment.isr.contains(local)
             || (outage.isDamaged && isElsewhere
                 && assignment.eligibleLeaderReplicas.contains(local))
-            || (hasOfflineMarks && !assignment.offlineReplicas.contains(local))
+            || !assignment.offlineReplicas.contains(local)
         {
             reportOutage()
         }

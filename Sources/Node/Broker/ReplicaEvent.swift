@@ -10,9 +10,7 @@ import Storage
 /// What clients and other replicas ask comes often, and has functions of its own.
 enum ReplicaEvent: Sendable {
     /// The metadata log's newest word on the partition and its topic.
-    ///
-    /// `hasOfflineMarks` tells whether the metadata note which replicas are offline.
-    case assigned(PartitionAssignment, ReplicaSettings, hasOfflineMarks: Bool)
+    case assigned(PartitionAssignment, ReplicaSettings)
     /// The log is open, and all that is in it is sound.
     case opened(OpenedLog, highWatermark: Offset)
     /// The log is open, and good only up to some offset.
@@ -33,8 +31,7 @@ extension Replica {
         environment.logger.trace(
             "replica event", metadata: ["partition": "\(name)", "event": "\(event)"])
         switch event {
-        case .assigned(let assignment, let settings, let hasOfflineMarks):
-            self.hasOfflineMarks = hasOfflineMarks
+        case .assigned(let assignment, let settings):
             assign(assignment, settings: settings)
         case .opened(let opened, let highWatermark):
             open(opened, highWatermark: highWatermark)

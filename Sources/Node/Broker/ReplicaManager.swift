@@ -248,7 +248,6 @@ final class ReplicaManager: @unchecked Sendable {
         }
         if isFirst || !delta.changedBrokers.isEmpty { brokersChanged(image, &work) }
         removeUnassigned(image, delta)
-        let hasOfflineMarks = image.featureLevel >= MetadataFeatures.offlineReplicas
         var created: (urgent: [Replica], others: [Replica]) = ([], [])
         var lastTopic: TopicSettings?
         for id in partitionsToUpdate(image, delta, isFirst: isFirst).sorted() {
@@ -276,7 +275,7 @@ final class ReplicaManager: @unchecked Sendable {
                 }
             }
             work.add(to: replica.shard) { [settings = topic.settings] in
-                replica.handle(.assigned(assignment, settings, hasOfflineMarks: hasOfflineMarks))
+                replica.handle(.assigned(assignment, settings))
             }
         }
         work.begin()

@@ -41,13 +41,10 @@ final class ReplicaReports: @unchecked Sendable {
     private var isClosed = false
     /// The last request failed; kept so that this is logged once.
     private var isUnheard = false
-    /// The active controller is of a release that takes no such reports.
-    private var isUnsupported = false
 
     /// The most in one request.
     private static let maxReplicas = 10_000
     private static let retryPause = TimeAmount.milliseconds(200)
-    private static let longPause = TimeAmount.seconds(5)
 
     init(
         nodeID: NodeID, eventLoop: any EventLoop,
@@ -68,7 +65,7 @@ final class ReplicaReports: @unchecked Sendable {
     /// Offers to lead do not count: they are repeated until this broker serves, so that there may always be one.
     var isSettled: Bool {
         eventLoop.preconditionInEventLoop()
-        return isUnsupported || words.values.allSatisfy(\.isOffer)
+        return words.values.allSatisfy(\.isOffer)
     }
 
     /// Has the controller told of the replica's state, in place of what was to be told before; any thread.
@@ -143,7 +140,6 @@ final class ReplicaReports: @unchecked Sendable {
         case .success(let answers):
             if isUnheard { logger.info("the active controller knows which replicas are offline") }
             isUnheard = false
-            isUnsupported = false
             take(answers, to: sent)
             // Sends what was reported meanwhile, and what the controller left unanswered.
             let isComplete = sent.keys.allSatisfy { words[$0]?.number != sent[$0] }
@@ -155,9 +151,7 @@ final class ReplicaReports: @unchecked Sendable {
                     metadata: ["replicas": "\(words.count)", "error": "\(error)"])
             }
             isUnheard = true
-            isUnsupported = (error as? Failure)?.status == .unimplemented
-            // The next active controller may be of a newer release.
-            sendSoon(after: isUnsupported ? Self.longPause : Self.retryPause)
+            sendSoon(after: Self.retryPause)
         }
     }
 
