@@ -186,7 +186,7 @@ struct Accumulator {
             }
             chosen = partition
         } else if let key, limits.spread == .byKey {
-            chosen = Essentials.partition(forKey: key, of: count)
+            chosen = KeyPartitioner.partition(forKey: key, of: count)
         } else if limits.spread == .roundRobin {
             chosen = Int32(topics[number].nextSticky % count)
             topics[number].nextSticky = Int(chosen) + 1

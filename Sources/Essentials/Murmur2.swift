@@ -27,8 +27,3 @@ package func murmur2(_ key: UnsafeRawBufferPointer) -> UInt32 {
     hash ^= hash >> 15
     return hash
 }
-
-/// The partition, of `count`, that a record with this key belongs to; `count` is at least 1.
-package func partition(forKey key: UnsafeRawBufferPointer, of count: Int) -> Int32 {
-    Int32(Int(murmur2(key) & 0x7fff_ffff) % count)
-}

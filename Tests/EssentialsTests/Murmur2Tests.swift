@@ -17,8 +17,12 @@ import Testing
 
     @Test func aKeyAlwaysGoesToTheSamePartition() {
         var key = "customer-17"
-        let first = key.withUTF8 { partition(forKey: UnsafeRawBufferPointer($0), of: 12) }
-        let second = key.withUTF8 { partition(forKey: UnsafeRawBufferPointer($0), of: 12) }
+        let first = key.withUTF8 {
+            KeyPartitioner.partition(forKey: UnsafeRawBufferPointer($0), of: 12)
+        }
+        let second = key.withUTF8 {
+            KeyPartitioner.partition(forKey: UnsafeRawBufferPointer($0), of: 12)
+        }
         #expect(first == second)
         #expect((0..<12).contains(first))
     }

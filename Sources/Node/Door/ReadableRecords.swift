@@ -49,7 +49,7 @@ enum ReadableRecords {
             var partition = keyless
             if request.partition == nil, let key = record.key {
                 partition = key.withUnsafeReadableBytes {
-                    Essentials.partition(forKey: $0, of: topic.partitions.count)
+                    KeyPartitioner.partition(forKey: $0, of: topic.partitions.count)
                 }
             }
             builders[partition, default: RecordBatchBuilder()].append(
