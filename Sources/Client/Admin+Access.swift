@@ -2,7 +2,7 @@ package import Protocol
 
 /// `millrace.v1.Access`, for the command line.
 extension Admin {
-    private static let access = "/millrace.v1.Access/"
+    private static let access = MethodPath.access
 
     package func alterAccess(_ changes: [WireAccessChange]) async throws(MillraceError) {
         var request = WireAlterAccessRequest()
@@ -26,7 +26,7 @@ extension Admin {
         var request = WireMetadataRequest()
         request.brokersOnly = true
         let cluster: WireMetadataResponse = try await core.callAny(
-            "/millrace.v1.Broker/Metadata", request)
+            MethodPath.metadata, request)
         var usage: [Int32: WireDescribeUsageResponse] = [:]
         for broker in cluster.brokers {
             do throws(MillraceError) {

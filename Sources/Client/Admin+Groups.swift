@@ -3,7 +3,7 @@ internal import Protocol
 
 /// Consumer groups from outside: which there are, how far each has read, and changing that.
 extension Admin {
-    private static let groups = "/millrace.v1.Groups/"
+    private static let groups = MethodPath.groups
     /// A broker asks others before it answers.
     private static let groupAttempt = Duration.seconds(5)
 

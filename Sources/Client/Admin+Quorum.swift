@@ -3,7 +3,7 @@ internal import Protocol
 
 /// The metadata quorum: its voters, its leader, and the log that it keeps.
 extension Admin {
-    private static let quorum = "/millrace.v1.Quorum/"
+    private static let quorum = MethodPath.quorum
 
     /// - Parameter timeout: how long to look for a node that answers; `metadataTimeout` if `nil`.
     public func describeQuorum(

@@ -56,7 +56,7 @@ extension Admin {
         _ query: RecordQuery, topic: String, partition: Int32
     ) async throws(MillraceError) -> SearchPage {
         let answer: WireSearchResponse = try await core.callLeader(
-            of: partition, in: topic, "/millrace.v1.Broker/Search"
+            of: partition, in: topic, MethodPath.search
         ) { _ in WireSearchRequest(query, topic: topic, partition: partition) }
         var rest = query
         (rest.fromOffset, rest.toOffset) = (answer.nextOffset, answer.endOffset)

@@ -6,7 +6,7 @@ internal import Protocol
 ///
 /// Any broker takes a call and passes it on to the active controller. Usable from any thread.
 public final class Admin: Sendable {
-    static let service = "/millrace.v1.Admin/"
+    static let service = MethodPath.admin
     let client: MillraceClient
     var core: ClientCore { client.core }
 
@@ -94,7 +94,7 @@ public final class Admin: Sendable {
         request.topics = topics
         // A broker that is cut off from the controllers may not know the newest leaders.
         return try await core.callAny(
-            "/millrace.v1.Broker/Metadata", request, isGood: { $0.unconfirmedMs == 0 })
+            MethodPath.metadata, request, isGood: { $0.unconfirmedMs == 0 })
     }
 
     // MARK: Cluster
@@ -140,7 +140,7 @@ public final class Admin: Sendable {
         of position: StartPosition, topic: String, partition: Int32
     ) async throws(MillraceError) -> FoundOffset {
         let answer: WireListOffsetsResponse = try await core.callLeader(
-            of: partition, in: topic, "/millrace.v1.Broker/ListOffsets"
+            of: partition, in: topic, MethodPath.listOffsets
         ) { epoch in
             var request = WireListOffsetsRequest()
             request.topic = topic

@@ -125,7 +125,7 @@ extension ClientCore {
         ofController address: BrokerAddress, timeout: Duration
     ) async -> [BrokerAddress]? {
         let node = try? await callAddress(
-            address, "/millrace.v1.Admin/DescribeNode", WireDescribeNodeRequest(),
+            address, MethodPath.describeNode, WireDescribeNodeRequest(),
             returning: WireDescribeNodeResponse.self, timeout: timeout)
         guard let node, node.role == "controller" else { return nil }
         return node.brokers.filter { !$0.fenced }.map {

@@ -294,7 +294,7 @@ final class ClientCore: @unchecked Sendable {
         let timeout = min(configuration.requestTimeout, .seconds(1))
         for address in addresses {
             _ = connection(to: address).unary(
-                "/millrace.v1.Broker/Metadata", [request], timeout: timeout
+                MethodPath.metadata, [request], timeout: timeout
             ) { result in
                 let isLate = self.refreshing?.round.number != round.number
                 var lastError = lastError

@@ -173,7 +173,7 @@ final class CoordinatorLink: @unchecked Sendable {
         return true
     }
 
-    static func path(_ method: String) -> String { "/millrace.v1.Groups/" + method }
+    static func path(_ method: String) -> String { MethodPath.groups + method }
 
     // MARK: Phases
 

@@ -272,7 +272,7 @@ final class PartitionFetcher: @unchecked Sendable {
         case .timestamp(let time): request.timestamp = time
         case .offset(let offset): return found(Offset(offset))
         }
-        ask("/millrace.v1.Broker/ListOffsets", timeout: core.configuration.requestTimeout) {
+        ask(MethodPath.listOffsets, timeout: core.configuration.requestTimeout) {
             epoch throws(Failure) in
             request.currentLeaderEpoch = epoch.rawValue
             return try ByteBuffer.encoding(request)

@@ -116,7 +116,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             do throws(MillraceError) {
                 result = .success(
                     try await core.callAny(
-                        "/millrace.v1.Broker/InitProducerId", WireInitProducerIdRequest(),
+                        MethodPath.initProducerID, WireInitProducerIdRequest(),
                         timeout: timeout, attemptTimeout: .seconds(1)))
             } catch {
                 result = .failure(error)

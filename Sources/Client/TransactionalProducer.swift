@@ -196,7 +196,7 @@ extension ClientCore {
         _ method: String, _ request: some Message & Sendable, timeout: Duration? = nil
     ) async throws(MillraceError) -> Answer {
         try await callAny(
-            "/millrace.v1.Transactions/" + method, request, timeout: timeout,
+            MethodPath.transactions + method, request, timeout: timeout,
             attemptTimeout: .seconds(6))
     }
 }

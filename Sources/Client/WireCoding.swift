@@ -7,7 +7,7 @@ internal import SwiftProtobuf
 
 /// A produce request in pieces: a small head, then the batches' own buffers, never joined.
 enum ProduceRequestCoding {
-    static let path = "/millrace.v1.Broker/Produce"
+    static let path = MethodPath.produce
 
     static func pieces(
         topic: String, partition: Int32, acks: WireAcks, timeout: Duration,
@@ -28,7 +28,7 @@ enum ProduceRequestCoding {
 
 /// A fetch answer whose batches are a view of the message they came in.
 struct FetchAnswer: Sendable {
-    static let path = "/millrace.v1.Broker/Fetch"
+    static let path = MethodPath.fetch
 
     var highWatermark: Offset?
     var logStartOffset: Offset?

@@ -168,7 +168,7 @@ extension ClientCore {
         timeout: Duration? = nil
     ) async throws(MillraceError) -> Answer {
         try await callAny(
-            "/millrace.v1.Queues/" + method, request,
+            MethodPath.queues + method, request,
             timeout: timeout ?? configuration.metadataTimeout + wait,
             attemptTimeout: wait + .seconds(5))
     }

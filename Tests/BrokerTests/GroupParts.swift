@@ -65,14 +65,12 @@ final class GroupParts: Sendable {
 
     /// What clients that speak Kafka's protocol are served without a controller.
     var kafkaRoutes: KafkaRoutes {
-        var routes = KafkaRoutes()
-        KafkaProduce(partitions: partitions).register(in: &routes)
-        KafkaFetch.register(partitions, in: &routes)
-        KafkaOffsets(partitions: partitions).register(in: &routes)
-        KafkaCoordinators(groups: groups, transactions: transactions).register(in: &routes)
-        KafkaGroups(groups: groups, transactions: transactions).register(in: &routes)
-        KafkaVersions.register(in: &routes)
-        return routes
+        KafkaRoutes(handlers: [
+            KafkaProduce(partitions: partitions), KafkaFetch.Handler(partitions: partitions),
+            KafkaOffsets(partitions: partitions),
+            KafkaCoordinators(groups: groups, transactions: transactions),
+            KafkaGroups(groups: groups, transactions: transactions), KafkaVersions(),
+        ])
     }
 
     /// On the control loop.
@@ -106,11 +104,11 @@ final class GroupClient: Sendable {
     func call<Answer: Message>(
         _ method: String, _ request: some Message, returning: Answer.Type = Answer.self
     ) async throws(Failure) -> Answer {
-        try await client.call(GroupsDoor.path + method, request, timeout: .seconds(30))
+        try await client.call(MethodPath.groups + method, request, timeout: .seconds(30))
     }
 
     func fetch(_ request: WireFetchRequest) async throws(Failure) -> WireFetchResponse {
-        try await client.call(FetchDoor.path, request, timeout: .seconds(120))
+        try await client.call(MethodPath.fetch, request, timeout: .seconds(120))
     }
 
     /// Commits `offset` for partition 0 of `topic`; from outside the group, unless a member is given.
@@ -147,7 +145,7 @@ final class GroupClient: Sendable {
     func join(_ request: WireJoinGroupRequest) throws -> GroupStream {
         let stream = GroupStream()
         let call = client.serverStream(
-            GroupsDoor.path + "Join", [try PayloadEncoding.protobuf.encode(request)],
+            MethodPath.groups + "Join", [try PayloadEncoding.protobuf.encode(request)],
             onMessage: { stream.take($0) }, onEnd: { stream.end($0) })
         stream.open(call)
         return stream

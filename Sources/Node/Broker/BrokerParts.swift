@@ -174,7 +174,7 @@ final class BrokerParts: @unchecked Sendable {
             replicaFetches: ReplicaFetchService(replicas: replicas, open: followerStreams),
             groups: groups, transactions: transactions, markers: markers,
             queues: ShareGroupService(
-                coordinators: coordinators.queues, authorizer: security.authorizer))
+                coordinators: coordinators.queues, peers: peers, authorizer: security.authorizer))
     }
 
     /// One door for each protocol that clients may speak; all of them lead to the same services.
@@ -206,13 +206,7 @@ final class BrokerParts: @unchecked Sendable {
         router.auditChanges(
             in: security.authorizer.audit.file, knowsNodes: security.authenticator.knowsNodes)
         router.refuseForeignPages(by: PageOrigins(configuration))
-        let routes = KafkaRoutes(
-            services,
-            createsTopicsAutomatically: configuration.createsTopicsAutomatically,
-            admin: KafkaAdmin(
-                services: services,
-                spread: spread, configuration: configuration,
-                queues: QueuesDoor(services, peers: peers)))
+        let routes = KafkaRoutes(services, spread: spread, configuration: configuration)
         let http = RPCDoor(
             router, limits: RPCLimits(configuration), log: measures.callLog,
             callers: security.authenticator,

@@ -9,21 +9,21 @@ internal import RPC
 
 /// `millrace.v1.Access`, as far as a broker does more than pass calls on.
 enum AccessDoor {
-    static let path = "/millrace.v1.Access/"
-
     static func register(
         _ security: NodeSecurity, cluster: ClusterService, spread: MetadataSpread,
         in router: inout Router
     ) {
         let access = AccessService(security)
-        router.unary(path + "AlterAccess") { (request: WireAlterAccessRequest, context) in
+        router.unary(MethodPath.access + "AlterAccess") {
+            (request: WireAlterAccessRequest, context) in
             let answer: WireAlterAccessResponse = try await cluster.send(
                 request, to: context.path, timeout: .seconds(10), for: context.caller)
             // A client that is refused does not try again, so a new user or rule has to be known everywhere.
             await spread.untilAllKnow()
             return answer
         }
-        router.unary(path + "ExplainAccess") { (request: WireExplainAccessRequest, context) in
+        router.unary(MethodPath.access + "ExplainAccess") {
+            (request: WireExplainAccessRequest, context) in
             let verdict = try access.explain(
                 request.operation, on: (request.resourceType, request.resourceName),
                 user: request.user, host: request.host, for: context.caller)
@@ -33,7 +33,8 @@ enum AccessDoor {
             answer.authorization = access.mode.rawValue
             return answer
         }
-        router.unary(path + "DescribeUsage") { (_: WireDescribeUsageRequest, context) in
+        router.unary(MethodPath.access + "DescribeUsage") {
+            (_: WireDescribeUsageRequest, context) in
             var answer = WireDescribeUsageResponse()
             answer.clients = try access.clients(for: context.caller).map { name, totals, throttle in
                 var client = WireDescribeUsageResponse.Client()
@@ -47,7 +48,8 @@ enum AccessDoor {
             }
             return answer
         }
-        router.unary(path + "DescribeDenials") { (_: WireDescribeDenialsRequest, context) in
+        router.unary(MethodPath.access + "DescribeDenials") {
+            (_: WireDescribeDenialsRequest, context) in
             var answer = WireDescribeDenialsResponse()
             answer.denials = try access.recentRefusals(for: context.caller).map { refusal in
                 var denial = WireDescribeDenialsResponse.Denial()
@@ -61,7 +63,8 @@ enum AccessDoor {
             return answer
         }
         // Strangers may call this, so it takes no more than an empty request needs.
-        router.serve(path + "DescribeCaller", maxRequestBytes: 4_096) { call throws(Failure) in
+        router.serve(MethodPath.access + "DescribeCaller", maxRequestBytes: 4_096) {
+            call throws(Failure) in
             _ = try call.decode(WireDescribeCallerRequest.self)
             call.respond(describe(call.caller, by: security.authenticator, access))
         }

@@ -4,8 +4,6 @@ internal import Metadata
 internal import Protocol
 
 extension AdminDoor {
-    static let createTopic = "/millrace.v1.Admin/CreateTopic"
-
     static let topics = [
         AdminMethod("Admin/CreateTopic") {
             (request: WireCreateTopicRequest, admin, call: ServiceCall<CreatedTopic>)

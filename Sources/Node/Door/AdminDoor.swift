@@ -31,7 +31,7 @@ struct AdminDoor: Sendable {
                 answer(call, decoded)
             }
         }
-        router.serve(NodeDoor.path) { [admin] call throws(Failure) in
+        router.serve(MethodPath.describeNode) { [admin] call throws(Failure) in
             _ = try call.decode(WireDescribeNodeRequest.self)
             call.respond(
                 WireDescribeNodeResponse(

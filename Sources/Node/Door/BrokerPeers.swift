@@ -135,7 +135,7 @@ extension BrokerPeers: LeaderPeers {
         _ call: ServiceCall<ProduceOutcome>
     ) {
         ask(
-            leader, ProduceDoor.path, request.pieces, timeout: request.timeout + .seconds(1),
+            leader, MethodPath.produce, request.pieces, timeout: request.timeout + .seconds(1),
             for: call
         ) { (response: WireProduceResponse) throws(Failure) in try ProduceOutcome(response) }
     }
@@ -145,7 +145,7 @@ extension BrokerPeers: LeaderPeers {
         _ call: ServiceCall<FetchOutcome>
     ) {
         send(
-            WireFetchRequest(request), to: leader, FetchDoor.path,
+            WireFetchRequest(request), to: leader, MethodPath.fetch,
             timeout: request.maxWait + .seconds(10), over: .fetches, for: call
         ) { (response: WireFetchResponse) in FetchOutcome(response) }
     }
@@ -155,7 +155,7 @@ extension BrokerPeers: LeaderPeers {
         _ call: ServiceCall<OffsetOutcome>
     ) {
         send(
-            WireListOffsetsRequest(request), to: leader, ListOffsetsDoor.path,
+            WireListOffsetsRequest(request), to: leader, MethodPath.listOffsets,
             timeout: .seconds(10), for: call
         ) { (response: WireListOffsetsResponse) in OffsetOutcome(response) }
     }
@@ -164,7 +164,7 @@ extension BrokerPeers: LeaderPeers {
         _ request: SearchRequest, at leader: BrokerRegistration, _ call: ServiceCall<SearchOutcome>
     ) {
         send(
-            WireSearchRequest(request), to: leader, SearchDoor.path, timeout: .seconds(30),
+            WireSearchRequest(request), to: leader, MethodPath.search, timeout: .seconds(30),
             over: .searches, for: call
         ) { (response: WireSearchResponse) in SearchOutcome(response) }
     }
@@ -173,7 +173,7 @@ extension BrokerPeers: LeaderPeers {
         _ request: DeleteRecordsRequest, at leader: BrokerRegistration, _ call: ServiceCall<Offset>
     ) {
         send(
-            WireDeleteRecordsRequest(request), to: leader, DeleteRecordsDoor.path,
+            WireDeleteRecordsRequest(request), to: leader, MethodPath.deleteRecords,
             timeout: request.timeout + .seconds(10), for: call
         ) { (response: WireDeleteRecordsResponse) in Offset(response.logStartOffset) }
     }

@@ -18,7 +18,7 @@ struct ControllerClient: ControllerPeer {
         completion: @escaping @Sendable (Result<RegistrationReply, Failure>) -> Void
     ) {
         ask(
-            ControllerDoor.registerBroker, WireRegisterBrokerRequest(request), timeout: timeout,
+            MethodPath.registerBroker, WireRegisterBrokerRequest(request), timeout: timeout,
             { (response: WireRegisterBrokerResponse) in RegistrationReply(response) },
             completion: completion)
     }
@@ -28,7 +28,7 @@ struct ControllerClient: ControllerPeer {
         completion: @escaping @Sendable (Result<HeartbeatReply, Failure>) -> Void
     ) {
         ask(
-            ControllerDoor.heartbeat, WireHeartbeatRequest(request), timeout: timeout,
+            MethodPath.heartbeat, WireHeartbeatRequest(request), timeout: timeout,
             { (response: WireHeartbeatResponse) in HeartbeatReply(response) },
             completion: completion)
     }
@@ -58,14 +58,14 @@ struct ControllerClient: ControllerPeer {
         _ request: AlterPartitionRequest
     ) async throws -> [TopicPartition: ISRProposalOutcome] {
         let response: WireAlterPartitionResponse = try await forwarder.call(
-            ControllerDoor.alterPartition, WireAlterPartitionRequest(request),
+            MethodPath.alterPartition, WireAlterPartitionRequest(request),
             timeout: Self.patience)
         return response.outcomes
     }
 
     func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportAnswer] {
         let response: WireReportReplicasResponse = try await forwarder.call(
-            ControllerDoor.reportReplicas, WireReportReplicasRequest(report),
+            MethodPath.reportReplicas, WireReportReplicasRequest(report),
             timeout: Self.patience)
         return response.answers
     }
@@ -77,7 +77,7 @@ struct ControllerClient: ControllerPeer {
         _ report: LoadReport, completion: @escaping @Sendable (Result<Bool, Failure>) -> Void
     ) {
         ask(
-            ControllerDoor.reportLoad, WireReportLoadRequest(report), timeout: Self.patience,
+            MethodPath.reportLoad, WireReportLoadRequest(report), timeout: Self.patience,
             { (response: WireReportLoadResponse) in response.wantsAll }, completion: completion)
     }
 
@@ -100,7 +100,7 @@ struct ControllerClient: ControllerPeer {
         request.replicationFactor = Int32(clamping: topic.replicationFactor)
         request.configs = topic.configs
         return try await forwarder.call(
-            AdminDoor.createTopic, request, for: topic.owner, timeout: Self.patience)
+            MethodPath.createTopic, request, for: topic.owner, timeout: Self.patience)
     }
 
     func allocateProducerIDs(
@@ -110,7 +110,7 @@ struct ControllerClient: ControllerPeer {
         request.brokerID = broker.rawValue
         request.brokerEpoch = epoch.rawValue
         let answer: WireAllocateProducerIdsResponse = try await forwarder.call(
-            ControllerDoor.allocateProducerIDs, request, timeout: Self.patience)
+            MethodPath.allocateProducerIDs, request, timeout: Self.patience)
         let first = max(0, answer.firstProducerID)
         let (end, overflows) = first.addingReportingOverflow(Int64(max(0, answer.count)))
         return first..<(overflows ? first : end)

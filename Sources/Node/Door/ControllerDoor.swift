@@ -2,68 +2,50 @@ internal import Controller
 internal import Essentials
 internal import Protocol
 internal import RPC
+internal import SwiftProtobuf
 
 /// `millrace.internal.v1.Controller`: what brokers ask of the active controller.
 enum ControllerDoor {
-    static let registerBroker = "/millrace.internal.v1.Controller/RegisterBroker"
-    static let heartbeat = "/millrace.internal.v1.Controller/Heartbeat"
-    static let alterPartition = "/millrace.internal.v1.Controller/AlterPartition"
-    static let reportReplicas = "/millrace.internal.v1.Controller/ReportReplicas"
-    static let reportLoad = "/millrace.internal.v1.Controller/ReportLoad"
-    static let allocateProducerIDs = "/millrace.internal.v1.Controller/AllocateProducerIds"
-
     static func register(_ controller: ControllerService, in router: inout Router) {
-        router.serve(registerBroker) { call throws(Failure) in
+        router.serve(MethodPath.registerBroker) { call throws(Failure) in
             controller.register(
                 try RegistrationRequest(try call.decode(WireRegisterBrokerRequest.self)),
                 over: call,
-                call.forService { result in
-                    call.end(with: result) { call.respond(WireRegisterBrokerResponse($0)) }
-                })
+                call.answering(mayBePassedOn: false) { WireRegisterBrokerResponse($0) })
         }
-        router.serve(heartbeat) { call throws(Failure) in
+        router.serve(MethodPath.heartbeat) { call throws(Failure) in
             controller.heartbeat(
                 HeartbeatRequest(try call.decode(WireHeartbeatRequest.self)), over: call,
-                call.forService { result in
-                    call.end(with: result) { call.respond(WireHeartbeatResponse($0)) }
-                })
+                call.answering(mayBePassedOn: false) { WireHeartbeatResponse($0) })
         }
-        router.serve(alterPartition, maxRequestBytes: Router.partitionList) {
+        router.serve(MethodPath.alterPartition, maxRequestBytes: Router.partitionList) {
             call throws(Failure) in
             controller.alterPartition(
                 try AlterPartitionRequest(try call.decode(WireAlterPartitionRequest.self)),
-                call.forService { result in
-                    call.end(with: result) { call.respond(WireAlterPartitionResponse($0)) }
-                })
+                call.answering(mayBePassedOn: false) { WireAlterPartitionResponse($0) })
         }
-        router.serve(reportReplicas, maxRequestBytes: Router.partitionList) {
+        router.serve(MethodPath.reportReplicas, maxRequestBytes: Router.partitionList) {
             call throws(Failure) in
             let report = try ReplicaReport(try call.decode(WireReportReplicasRequest.self))
             controller.report(
                 report,
-                call.forService { result in
-                    call.end(with: result) {
-                        call.respond(WireReportReplicasResponse($0, to: report))
-                    }
-                })
+                call.answering(mayBePassedOn: false) { WireReportReplicasResponse($0, to: report) })
         }
-        router.serve(reportLoad, maxRequestBytes: Router.partitionList) { call throws(Failure) in
+        router.serve(MethodPath.reportLoad, maxRequestBytes: Router.partitionList) {
+            call throws(Failure) in
             let wantsAll = try controller.takeLoad(
                 try LoadReport(try call.decode(WireReportLoadRequest.self)))
             var answer = WireReportLoadResponse()
             answer.wantsAll = wantsAll
             call.respond(answer)
         }
-        router.serve(allocateProducerIDs) { call throws(Failure) in
+        router.serve(MethodPath.allocateProducerIDs) { call throws(Failure) in
             let request = try call.decode(WireAllocateProducerIdsRequest.self)
             controller.allocateProducerIDs(
                 broker: NodeID(request.brokerID), epoch: BrokerEpoch(request.brokerEpoch),
-                call.forService { result in
-                    call.end(with: result) { block in
-                        var answer = WireAllocateProducerIdsResponse()
-                        answer.firstProducerID = block.first
-                        answer.count = block.count
-                        call.respond(answer)
+                call.answering(mayBePassedOn: false) { block in
+                    WireAllocateProducerIdsResponse.with {
+                        ($0.firstProducerID, $0.count) = (block.first, block.count)
                     }
                 })
         }

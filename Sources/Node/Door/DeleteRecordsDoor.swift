@@ -1,22 +1,17 @@
 internal import Essentials
 internal import Protocol
 internal import RPC
+internal import SwiftProtobuf
 
 /// `millrace.v1.Admin/DeleteRecords`.
 enum DeleteRecordsDoor {
-    static let path = "/millrace.v1.Admin/DeleteRecords"
-
     static func register(_ partitions: PartitionService, in router: inout Router) {
-        router.serve(path) { call throws(Failure) in
+        router.serve(MethodPath.deleteRecords) { call throws(Failure) in
             let request = try DeleteRecordsRequest(try call.decode(WireDeleteRecordsRequest.self))
             partitions.perform(
                 request,
-                call.forService(mayBePassedOn: true) { result in
-                    call.end(with: result) { start in
-                        var response = WireDeleteRecordsResponse()
-                        response.logStartOffset = start.rawValue
-                        call.respond(response)
-                    }
+                call.answering { start in
+                    WireDeleteRecordsResponse.with { $0.logStartOffset = start.rawValue }
                 })
         }
     }
@@ -33,16 +28,5 @@ extension DeleteRecordsRequest {
             partition: PartitionName(topic: wire.topic, partition: wire.partition),
             before: wire.beforeOffset < 0 ? nil : Offset(wire.beforeOffset),
             timeout: .milliseconds(wire.timeoutMs > 0 ? wire.timeoutMs : 30_000))
-    }
-}
-
-extension WireDeleteRecordsRequest {
-    /// The request for another broker.
-    init(_ request: DeleteRecordsRequest) {
-        self.init()
-        topic = request.partition.topic
-        partition = request.partition.partition
-        beforeOffset = request.before?.rawValue ?? -1
-        timeoutMs = Int32(clamping: request.timeout.milliseconds)
     }
 }

@@ -7,15 +7,13 @@ internal import Storage
 
 /// `millrace.v1.Broker/Fetch` and `FetchStream`: committed records out.
 struct FetchDoor: Sendable {
-    static let path = "/millrace.v1.Broker/Fetch"
-
     let partitions: PartitionService
 
     func register(in router: inout Router) {
-        router.serve(Self.path) { call throws(Failure) in
+        router.serve(MethodPath.fetch) { call throws(Failure) in
             fetch(try call.decode(WireFetchRequest.self), for: call)
         }
-        router.serve("/millrace.v1.Broker/FetchStream", streaming: true) { call throws(Failure) in
+        router.serve(MethodPath.fetchStream, streaming: true) { call throws(Failure) in
             let wire = try call.decode(WireFetchRequest.self)
             let request = FetchRecordsRequest(wire)
             let replica = try partitions.replica(for: request, of: call.caller)
@@ -89,25 +87,6 @@ extension FetchRecordsRequest {
     }
 }
 
-extension WireFetchRequest {
-    /// The request for another broker, which answers in the compact form.
-    init(_ request: FetchRecordsRequest) {
-        self.init()
-        topic = request.partition.topic
-        partition = request.partition.partition
-        offset = request.offset.rawValue
-        minBytes = Int32(clamping: request.minBytes)
-        if let bytes = request.maxBytes { maxBytes = Int32(clamping: bytes) }
-        maxWaitMs = Int32(clamping: request.maxWait.milliseconds)
-        if let epoch = request.currentLeaderEpoch { currentLeaderEpoch = epoch.rawValue }
-        if let epoch = request.lastReadEpoch { lastReadEpoch = epoch.rawValue }
-        isolation = WireIsolation(request.isolation)
-        rack = request.rack
-        fromReplica = request.fromReplica
-        if let offset = request.minHighWatermark { minHighWatermark = offset.rawValue }
-    }
-}
-
 extension FetchOutcome {
     /// A compact `FetchResponse`: a few bytes of head, then the batches as they are.
     var pieces: [ByteBuffer] {
@@ -135,39 +114,4 @@ extension FetchOutcome {
         head.writeProtobufHead(15, length: batches.readableBytes)
         return [head, batches]
     }
-
-    /// Another broker's answer.
-    init(_ response: WireFetchResponse) {
-        self.init(
-            batches: ByteBuffer(bytes: response.recordBatches),
-            highWatermark: Offset(response.highWatermark),
-            logStartOffset: Offset(response.logStartOffset),
-            leaderEpoch: LeaderEpoch(response.leaderEpoch))
-        if response.hasLastStableOffset { lastStableOffset = Offset(response.lastStableOffset) }
-        aborted = response.abortedTransactions.map {
-            AbortedTransaction(
-                producerID: $0.producerID, firstOffset: Offset($0.firstOffset),
-                lastOffset: Offset($0.lastOffset), lastStableOffset: 0)
-        }
-        unconfirmedMilliseconds = response.unconfirmedMs
-        if response.hasPreferredReadReplica {
-            preferredReplica = NodeID(response.preferredReadReplica)
-        }
-    }
-
-    /// The leader epoch of the last of these records that lies before `offset`.
-    func leaderEpoch(before offset: Offset) -> LeaderEpoch? {
-        var epoch: LeaderEpoch?
-        var index = batches.readerIndex
-        while index < batches.writerIndex,
-            let header = try? RecordBatchHeader(batches, at: index), header.baseOffset < offset
-        {
-            epoch = header.leaderEpoch
-            index += header.totalSize
-        }
-        return epoch
-    }
-
-    /// The records that are not shown.
-    var abortedRecords: AbortedRecords { AbortedRecords(aborted) }
 }

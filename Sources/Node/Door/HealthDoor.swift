@@ -64,7 +64,7 @@ struct HealthDoor: Sendable {
 
     private func askQuorum() async -> WireDescribeQuorumResponse? {
         try? await forwarder.call(
-            "/millrace.v1.Quorum/DescribeQuorum", WireDescribeQuorumRequest(),
+            MethodPath.describeQuorum, WireDescribeQuorumRequest(),
             timeout: Self.patience)
     }
 
@@ -101,7 +101,7 @@ struct HealthDoor: Sendable {
         defer { timeout.cancel() }
         promise.completeWithTask {
             try await peers.client(for: id, host: host, port: port).call(
-                NodeDoor.path, WireDescribeNodeRequest(), timeout: Self.patience)
+                MethodPath.describeNode, WireDescribeNodeRequest(), timeout: Self.patience)
         }
         return try? await promise.futureResult.get()
     }

@@ -6,40 +6,34 @@ internal import Storage
 /// `DescribeLogDirs`, `AlterReplicaLogDirs`, `UseStrayLog` and `DeleteStrayLogs` of `millrace.v1.Admin`.
 enum LogDirsDoor {
     static func register(_ logDirs: LogDirsService, in router: inout Router) {
-        router.serve("/millrace.v1.Admin/DescribeLogDirs") { call throws(Failure) in
+        router.serve(MethodPath.describeLogDirs) { call throws(Failure) in
             let request = try call.decode(WireDescribeLogDirsRequest.self)
             logDirs.describe(
                 topics: Set(request.topics),
-                call.forService { result in
-                    call.end(with: result) { call.respond(WireDescribeLogDirsResponse($0)) }
-                })
+                call.answering(mayBePassedOn: false) { WireDescribeLogDirsResponse($0) })
         }
-        router.serve("/millrace.v1.Admin/AlterReplicaLogDirs") { call throws(Failure) in
+        router.serve(MethodPath.admin + "AlterReplicaLogDirs") { call throws(Failure) in
             call.respond(
                 try alter(
                     try call.decode(WireAlterReplicaLogDirsRequest.self), logDirs, for: call.caller)
             )
         }
-        router.serve("/millrace.v1.Admin/UseStrayLog") {
+        router.serve(MethodPath.admin + "UseStrayLog") {
             call throws(Failure) in
             let request = try call.decode(WireUseStrayLogRequest.self)
             logDirs.useStray(
                 named: request.name,
-                call.forService { result in
-                    call.end(with: result) { call.respond(WireUseStrayLogResponse()) }
-                })
+                call.answering(mayBePassedOn: false) { WireUseStrayLogResponse() })
         }
-        router.serve("/millrace.v1.Admin/DeleteStrayLogs", maxRequestBytes: Router.partitionList) {
+        router.serve(MethodPath.admin + "DeleteStrayLogs", maxRequestBytes: Router.partitionList) {
             call throws(Failure) in
             let request = try call.decode(WireDeleteStrayLogsRequest.self)
             logDirs.deleteStrays(
                 named: Set(request.names),
-                call.forService { result in
-                    call.end(with: result) { names in
-                        var response = WireDeleteStrayLogsResponse()
-                        response.names = names
-                        call.respond(response)
-                    }
+                call.answering(mayBePassedOn: false) { names in
+                    var response = WireDeleteStrayLogsResponse()
+                    response.names = names
+                    return response
                 })
         }
     }

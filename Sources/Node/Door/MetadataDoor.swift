@@ -6,7 +6,7 @@ internal import RPC
 /// `millrace.v1.Broker/Metadata`.
 enum MetadataDoor {
     static func register(_ metadata: MetadataService, in router: inout Router) {
-        router.unary("/millrace.v1.Broker/Metadata") {
+        router.unary(MethodPath.metadata) {
             (request: WireMetadataRequest, context) -> WireMetadataResponse in
             let topics = request.brokersOnly ? [] : request.topics.isEmpty ? nil : request.topics
             return WireMetadataResponse(

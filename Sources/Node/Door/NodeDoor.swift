@@ -7,10 +7,9 @@ internal import RPC
 
 /// `millrace.v1.Admin/DescribeNode`, which every node answers for itself; here that of a broker.
 enum NodeDoor {
-    static let path = "/millrace.v1.Admin/DescribeNode"
-
     static func register(_ node: NodeService, in router: inout Router) {
-        router.unary(path) { (_: WireDescribeNodeRequest, context) -> WireDescribeNodeResponse in
+        router.unary(MethodPath.describeNode) {
+            (_: WireDescribeNodeRequest, context) -> WireDescribeNodeResponse in
             WireDescribeNodeResponse(try await node.describe(for: context.caller), role: "broker")
         }
     }

@@ -11,13 +11,11 @@ internal import Records
 /// Batches go to the partition's leader only, and their bytes are not touched on the way to it.
 /// Readable records are made into batches here and passed on to wherever their partition is led.
 struct ProduceDoor: Sendable {
-    static let path = "/millrace.v1.Broker/Produce"
-
     let partitions: PartitionService
     let partitioner = StickyPartitioner()
 
     func register(in router: inout Router) {
-        router.serve(Self.path, maxRequestBytes: .max) { call throws(Failure) in
+        router.serve(MethodPath.produce, maxRequestBytes: .max) { call throws(Failure) in
             call.markAsWrite()
             if call.encoding == .protobuf, let request = ProduceRequestView(compact: call.request) {
                 try append(request, for: call)
@@ -156,43 +154,5 @@ extension WireProduceResponse {
     fileprivate init(_ results: [WireProduceResult]) {
         self.init()
         self.results = results
-    }
-}
-
-extension ProduceRequest {
-    /// The compact form of the request, for another broker.
-    var pieces: [ByteBuffer] {
-        var head = ByteBuffer()
-        head.writeProtobufHead(1, length: partition.topic.utf8.count)
-        head.writeString(partition.topic)
-        head.writeProtobufField(2, varint: Int64(partition.partition))
-        head.writeProtobufField(3, varint: Int64(WireAcks(acks).rawValue))
-        head.writeProtobufField(4, varint: timeout.milliseconds)
-        if let id = terms.transactionalID {
-            head.writeProtobufHead(6, length: id.utf8.count)
-            head.writeString(id)
-        }
-        if let producer = terms.producer {
-            head.writeProtobufField(7, varint: producer.id)
-            head.writeProtobufField(8, varint: Int64(producer.epoch))
-        }
-        if let end = terms.expectedEnd { head.writeProtobufField(9, varint: end.rawValue) }
-        if let last = terms.expectedLastSequence {
-            head.writeProtobufField(10, varint: Int64(last))
-        }
-        head.writeProtobufHead(15, length: batches.readableBytes)
-        return [head, batches]
-    }
-}
-
-extension ProduceOutcome {
-    /// Another broker's answer.
-    init(_ response: WireProduceResponse) throws(Failure) {
-        guard let result = response.results.first else {
-            throw Failure(.unknownServerError, "the leader's answer is empty")
-        }
-        self.init(
-            baseOffset: result.hasBaseOffset ? Offset(result.baseOffset) : Offset(-1),
-            count: Int(result.count), appendTime: result.hasTimestamp ? result.timestamp : nil)
     }
 }

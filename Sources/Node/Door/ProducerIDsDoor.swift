@@ -4,7 +4,7 @@ internal import RPC
 /// `millrace.v1.Broker/InitProducerId`.
 enum ProducerIDsDoor {
     static func register(_ transactions: TransactionService, in router: inout Router) {
-        router.unary("/millrace.v1.Broker/InitProducerId") {
+        router.unary(MethodPath.initProducerID) {
             (_: WireInitProducerIdRequest, context) -> WireInitProducerIdResponse in
             var answer = WireInitProducerIdResponse()
             answer.producerID = try await transactions.newProducerID(for: context.caller)

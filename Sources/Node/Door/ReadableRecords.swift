@@ -122,34 +122,6 @@ extension Record {
     }
 }
 
-extension WireRecord {
-    init(_ record: Record) {
-        self.init()
-        offset = record.offset.rawValue
-        timestamp = record.timestamp
-        if let key = record.key { self.key = WirePayload(stored: key) }
-        if let value = record.value { self.value = WirePayload(stored: value) }
-        headers = record.headers.map { header in
-            var readable = WireHeader()
-            readable.name = header.name
-            if let value = header.value { readable.value = WirePayload(stored: value) }
-            return readable
-        }
-    }
-}
-
-extension WirePayload {
-    /// `text` where the bytes are valid UTF-8, else `bytes`.
-    fileprivate init(stored bytes: ByteBuffer) {
-        self.init()
-        if let text = String(validating: bytes.readableBytesView, as: UTF8.self) {
-            form = .text(text)
-        } else {
-            form = .bytes(Data(bytes.readableBytesView))
-        }
-    }
-}
-
 /// Spreads requests without a key evenly, one request's records staying together.
 final class StickyPartitioner: Sendable {
     private let turn = Atomic<UInt64>(0)

@@ -120,7 +120,7 @@ struct AuditedMethod: Sendable {
                 audit.record(
                     ChangeAudit.topic(result.topic),
                     "\(request.electionType) election in partition \(result.partition)",
-                    errors: [errorCode(named: result.error)])
+                    errors: [ErrorCode(inResponse: result.error)])
             }
         }),
     ]
@@ -150,7 +150,7 @@ struct AuditedMethod: Sendable {
             (request: WireDeleteOffsetsRequest, response: WireDeleteOffsetsResponse, audit) in
             audit.record(
                 ChangeAudit.group(request.group), request.auditText,
-                errors: response.results.map { errorCode(named: $0.error) })
+                errors: response.results.map { ErrorCode(inResponse: $0.error) })
         }),
         "Queues/Configure": whole(WireConfigureQueueRequest.self) { ChangeAudit.group($0.group) },
         "Queues/Redeliver": whole(WireRedeliverRequest.self) { ChangeAudit.group($0.group) },
@@ -194,15 +194,12 @@ struct AuditedMethod: Sendable {
         }
     }
 
-    private static func errorCode(named name: String) -> ErrorCode? {
-        name.isEmpty ? nil : ErrorCode(name: name) ?? .unknownServerError
-    }
-
     private static func errorsByPartition(_ results: [(String, Int32, String)]) -> [PartitionName:
         ErrorCode]
     {
         results.reduce(into: [:]) { errors, result in
-            errors[PartitionName(topic: result.0, partition: result.1)] = errorCode(named: result.2)
+            errors[PartitionName(topic: result.0, partition: result.1)] = ErrorCode(
+                inResponse: result.2)
         }
     }
 }

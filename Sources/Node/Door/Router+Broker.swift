@@ -1,4 +1,7 @@
+internal import Essentials
+internal import Protocol
 internal import RPC
+internal import SwiftProtobuf
 
 extension Router {
     /// The methods, in gRPC and JSON, that a broker answers itself, or has another broker answer.
@@ -20,6 +23,32 @@ extension Router {
             transactions: services.transactions, markers: services.markers, peers: peers
         )
         .register(in: &self)
-        QueuesDoor(services, peers: peers).register(in: &self)
+        serve(services.queues)
+    }
+
+    /// Registers `millrace.v1.Queues`.
+    private mutating func serve(_ shareGroups: ShareGroupService) {
+        var acquire = shareGroups.acquire
+        acquire.maxWait = { ShareGroupService.maxWait(of: $0) }
+        acquire.register(in: &self)
+        shareGroups.acknowledge.register(in: &self)
+        shareGroups.configure.register(in: &self)
+        shareGroups.redeliver.register(in: &self)
+        shareGroups.describe.register(in: &self)
+        shareGroups.delete.register(in: &self)
+        serve(MethodPath.queues + "List") { call in
+            shareGroups.list(
+                call.answering { groups in WireListQueuesResponse.with { $0.groups = groups } })
+        }
+    }
+}
+
+extension CoordinatorMethod {
+    func register(in router: inout Router) {
+        router.serve(path, maxRequestBytes: maxRequestBytes) { call throws(Failure) in
+            let request = try call.decode(Request.self)
+            call.idleTime = maxWait(request)
+            self(request, call.answering { $0 })
+        }
     }
 }

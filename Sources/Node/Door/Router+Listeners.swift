@@ -11,7 +11,7 @@ extension Router {
     mutating func translateAddresses(
         by metadata: BrokerMetadata, cluster: ClusterService
     ) {
-        let path = "/millrace.v1.Admin/DescribeCluster"
+        let path = MethodPath.describeCluster
         unary(path) { (request: WireDescribeClusterRequest, context) in
             var answer: WireDescribeClusterResponse = try await cluster.send(
                 request, to: path, timeout: .seconds(5), for: context.caller)

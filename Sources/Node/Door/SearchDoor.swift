@@ -1,5 +1,4 @@
 internal import Essentials
-internal import FoundationEssentials
 internal import NIOCore
 internal import Port
 internal import Protocol
@@ -8,13 +7,11 @@ internal import Records
 
 /// `millrace.v1.Broker/Search`.
 enum SearchDoor {
-    static let path = "/millrace.v1.Broker/Search"
-
     /// The most memory that it takes to encode an answer, in which a byte may become six.
     private static let encodingBytes = 64 << 20
 
     static func register(_ partitions: PartitionService, in router: inout Router) {
-        router.serve(path) { call throws(Failure) in
+        router.serve(MethodPath.search) { call throws(Failure) in
             partitions.perform(
                 try SearchRequest(try call.decode(WireSearchRequest.self)),
                 call.forService(mayBePassedOn: true) { result in
@@ -100,30 +97,6 @@ extension SearchRequest {
     }
 }
 
-extension WireSearchRequest {
-    /// The request for another broker.
-    init(_ request: SearchRequest) {
-        self.init()
-        topic = request.partition.topic
-        partition = request.partition.partition
-        let filter = request.filter
-        if let bytes = filter.key { key.bytes = Data(bytes) }
-        headerName = String(decoding: filter.headerName ?? [], as: UTF8.self)
-        if let bytes = filter.headerValue { headerValue.bytes = Data(bytes) }
-        text = String(decoding: filter.text ?? [], as: UTF8.self)
-        jsonPath = filter.json?.path ?? ""
-        if let value = filter.json?.value { jsonValue = value }
-        if let time = filter.fromTime { fromTime = time }
-        if let time = filter.toTime { toTime = time }
-        fromOffset = request.fromOffset.rawValue
-        toOffset = request.toOffset.rawValue
-        isolation = WireIsolation(request.isolation)
-        maxHits = Int32(clamping: request.maxHits)
-        maxHitBytes = Int32(clamping: request.maxHitBytes)
-        maxScanBytes = Int64(request.maxScanBytes)
-    }
-}
-
 extension WireSearchResponse {
     fileprivate init(_ outcome: SearchOutcome) {
         self.init()
@@ -138,36 +111,5 @@ extension WireSearchResponse {
         endOffset = outcome.endOffset.rawValue
         scannedBytes = outcome.scannedBytes
         remainingBytes = outcome.remainingBytes
-    }
-}
-
-extension SearchOutcome {
-    /// Another broker's answer.
-    init(_ wire: WireSearchResponse) {
-        self.init(
-            hits: wire.hits.map { hit in
-                RecordHit(
-                    record: Record(
-                        offset: Offset(hit.record.offset), timestamp: hit.record.timestamp,
-                        key: hit.record.key.storedBytes, value: hit.record.value.storedBytes,
-                        headers: hit.record.headers.map {
-                            RecordHeader(name: $0.name, value: $0.value.storedBytes)
-                        }),
-                    isTruncated: hit.truncated,
-                    valueBytes: hit.hasValueBytes ? Int(hit.valueBytes) : nil)
-            }, nextOffset: wire.hasNextOffset ? Offset(wire.nextOffset) : nil,
-            endOffset: Offset(wire.endOffset), scannedBytes: wire.scannedBytes,
-            remainingBytes: wire.remainingBytes)
-    }
-}
-
-extension WirePayload {
-    /// `nil` for none, and for `json`, whose bytes depend on who writes it.
-    fileprivate var storedBytes: ByteBuffer? {
-        switch form {
-        case .text(let text)?: ByteBuffer(string: text)
-        case .bytes(let bytes)?: ByteBuffer(bytes: bytes)
-        case .json?, nil: nil
-        }
     }
 }

@@ -24,11 +24,11 @@ extension ServerCall {
         return call
     }
 
-    /// This call for a service that may pass it on, and whose answer, converted, ends it.
+    /// Returns a service call whose result, converted, is the response to this call.
     func answering<Answer>(
-        _ convert: @escaping (Answer) throws(Failure) -> some Message
+        mayBePassedOn: Bool = true, _ convert: @escaping (Answer) throws(Failure) -> some Message
     ) -> ServiceCall<Answer> {
-        forService(mayBePassedOn: true) { [self] result in
+        forService(mayBePassedOn: mayBePassedOn) { [self] result in
             end(with: result) { answer throws(Failure) in respond(try convert(answer)) }
         }
     }

@@ -11,9 +11,6 @@ internal import Transactions
 
 /// `millrace.v1.Transactions`, and `millrace.internal.v1.Participants` for other brokers.
 struct TransactionsDoor: Sendable {
-    static let path = "/millrace.v1.Transactions/"
-    static let participants = "/millrace.internal.v1.Participants/"
-
     let transactions: TransactionService
     let markers: MarkerRoute
     let peers: BrokerPeers
@@ -23,7 +20,7 @@ struct TransactionsDoor: Sendable {
     func register(in router: inout Router) {
         registerProducers(in: &router)
         registerOperators(in: &router)
-        router.serve(Self.participants + "Enlist") { call throws(Failure) in
+        router.serve(MethodPath.participants + "Enlist") { call throws(Failure) in
             let request = try call.decode(WireEnlistRequest.self)
             let entry = TransactionGate.Entry(
                 transactionalID: request.transactionalID,
@@ -33,7 +30,7 @@ struct TransactionsDoor: Sendable {
                 entry, adds: request.adds,
                 call.answering { number in WireEnlistResponse.with { $0.number = number } })
         }
-        router.serve(Self.participants + "WriteMarker") { call throws(Failure) in
+        router.serve(MethodPath.participants + "WriteMarker") { call throws(Failure) in
             let request = try call.decode(WireWriteMarkerRequest.self)
             let marker = Marker(
                 participant: Participant(request.participant),
@@ -51,7 +48,8 @@ struct TransactionsDoor: Sendable {
         _ here: @escaping @Sendable (Request, ServiceCall<Response>) throws(Failure) -> Void
     ) {
         CoordinatorMethod<CoordinatedTransactions, Request, Response>(
-            path: Self.path + method, coordinators: transactions.coordinators, peers: peers
+            path: MethodPath.transactions + method, coordinators: transactions.coordinators,
+            peers: peers
         ) { request, caller throws(Failure) in
             try transactions.authorize(.write(id: id(request)), of: caller)
             return id(request)
@@ -89,7 +87,8 @@ struct TransactionsDoor: Sendable {
         CoordinatorMethod<
             CoordinatedGroups, WireTransactionOffsetsRequest, WireTransactionOffsetsResponse
         >(
-            path: Self.path + "CommitOffsets", coordinators: markers.groups, peers: peers
+            path: MethodPath.transactions + "CommitOffsets", coordinators: markers.groups,
+            peers: peers
         ) { request, caller throws(Failure) in
             try transactions.authorize(
                 .commitOffsets(
@@ -135,7 +134,7 @@ struct TransactionsDoor: Sendable {
                 .abort, for: request.transactionalID,
                 call.converting { _ in WireAbortTransactionResponse() })
         }
-        router.serve(Self.path + "List") { call throws(Failure) in
+        router.serve(MethodPath.transactions + "List") { call throws(Failure) in
             list(
                 try call.decode(WireListTransactionsRequest.self),
                 call.answering { all in
@@ -146,7 +145,7 @@ struct TransactionsDoor: Sendable {
                     }
                 })
         }
-        router.serve(Self.path + "DescribeProducers") { call throws(Failure) in
+        router.serve(MethodPath.transactions + "DescribeProducers") { call throws(Failure) in
             let request = try call.decode(WireDescribeProducersRequest.self)
             markers.partitions.perform(
                 ProducersRequest(
@@ -158,7 +157,7 @@ struct TransactionsDoor: Sendable {
                     }
                 })
         }
-        router.serve(Self.path + "AbortInPartition") { call throws(Failure) in
+        router.serve(MethodPath.transactions + "AbortInPartition") { call throws(Failure) in
             let request = try call.decode(WireAbortInPartitionRequest.self)
             try transactions.authorize(.abortInPartition, of: call.caller)
             let done: ServiceCall<Void> = call.answering { WireAbortTransactionResponse() }
@@ -186,7 +185,9 @@ struct TransactionsDoor: Sendable {
         _ request: WireListTransactionsRequest, _ call: ServiceCall<[WireTransactionDescription]>
     ) {
         let (names, local) = (TopicNames(image), transactions.coordinators.local)
-        transactions.coordinators.collect(Self.path + "List", request, by: peers, call) { state in
+        transactions.coordinators.collect(
+            MethodPath.transactions + "List", request, by: peers, call
+        ) { state in
             state.coordinator.transactions.compactMap { id, transaction in
                 guard request.transactionalID.isEmpty || request.transactionalID == id,
                     transaction.isUnfinished || !request.openOnly
@@ -240,63 +241,6 @@ struct TransactionsDoor: Sendable {
     }
 }
 
-extension BrokerPeers: TransactionPeers {
-    func enlist(
-        _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
-        _ call: ServiceCall<Int64>
-    ) {
-        let request = WireEnlistRequest.with {
-            $0.transactionalID = entry.transactionalID
-            $0.producer = entry.producer.wire
-            $0.participant = entry.participant.wire
-            $0.adds = adds
-        }
-        send(
-            request, to: coordinator, TransactionsDoor.participants + "Enlist",
-            timeout: .seconds(7), for: call
-        ) {
-            (answer: WireEnlistResponse) in answer.number
-        }
-    }
-
-    func write(
-        _ marker: Marker, in leaderEpoch: LeaderEpoch, at broker: BrokerRegistration,
-        _ call: ServiceCall<Void>
-    ) {
-        let request = WireWriteMarkerRequest.with {
-            $0.participant = marker.participant.wire
-            $0.decision = marker.decision.wire
-            $0.number = marker.number
-            $0.coordinatorEpoch = marker.coordinatorEpoch
-            $0.leaderEpoch = leaderEpoch.rawValue
-        }
-        // Soon again, since a leader that stands still is replaced within a session.
-        send(
-            request, to: broker, TransactionsDoor.participants + "WriteMarker",
-            timeout: .seconds(3), for: call
-        ) {
-            (_: WireWriteMarkerResponse) in
-        }
-    }
-
-    func describeProducers(
-        _ request: ProducersRequest, at leader: BrokerRegistration,
-        _ call: ServiceCall<[ProducersRequest.Producer]>
-    ) {
-        let wire = WireDescribeProducersRequest.with {
-            ($0.topic, $0.partition) = (request.partition.topic, request.partition.partition)
-            $0.openOnly = request.isOpenOnly
-        }
-        send(
-            wire, to: leader, TransactionsDoor.path + "DescribeProducers", timeout: .seconds(10),
-            for: call
-        ) {
-            (answer: WireDescribeProducersResponse) in
-            answer.producers.map(ProducersRequest.Producer.init)
-        }
-    }
-}
-
 extension ProducerEpoch {
     fileprivate init(_ wire: WireTransactionProducer) throws(Failure) {
         try self.init(checking: wire.hasProducerID ? wire.producerID : -1, wire.producerEpoch)
@@ -311,7 +255,9 @@ extension WireTransactionProducer {
 }
 
 extension WireTransactionDescription {
-    init(_ transaction: Transaction, of id: String, at broker: NodeID, _ names: TopicNames) {
+    fileprivate init(
+        _ transaction: Transaction, of id: String, at broker: NodeID, _ names: TopicNames
+    ) {
         self.init()
         producer = WireTransactionProducer(transaction.producer, of: id)
         state = transaction.stateName
@@ -336,15 +282,5 @@ extension WirePartitionProducer {
         (lastSequence, lastTimestamp) = (producer.lastSequence, producer.lastTimestamp)
         coordinatorEpoch = producer.coordinatorEpoch
         if let start = producer.transactionStart { transactionStart = start.rawValue }
-    }
-}
-
-extension ProducersRequest.Producer {
-    fileprivate init(_ wire: WirePartitionProducer) {
-        self.init(
-            id: wire.producerID, epoch: Int16(clamping: wire.producerEpoch),
-            lastSequence: wire.lastSequence,
-            lastTimestamp: wire.lastTimestamp, coordinatorEpoch: wire.coordinatorEpoch,
-            transactionStart: wire.hasTransactionStart ? Offset(wire.transactionStart) : nil)
     }
 }

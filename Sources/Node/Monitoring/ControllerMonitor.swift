@@ -55,7 +55,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
             var answer = WireDescribeQuorumResponse(known)
             if known.leading == nil {
                 answer = try await forwarder.call(
-                    "/millrace.v1.Quorum/DescribeQuorum", WireDescribeQuorumRequest(),
+                    MethodPath.describeQuorum, WireDescribeQuorumRequest(),
                     timeout: Self.patience)
             }
             return Self.safetyOfStop(

@@ -22,7 +22,7 @@ struct MetadataSpread: Sendable {
     func untilAllKnow() async {
         let deadline = SystemClock.now + Self.patience
         let look: WireShowMetadataResponse? = try? await forwarder.call(
-            "/millrace.v1.Quorum/ShowMetadata", WireShowMetadataRequest(), timeout: Self.patience)
+            MethodPath.showMetadata, WireShowMetadataRequest(), timeout: Self.patience)
         guard let end = look.map({ Offset($0.offset) }) else { return }
         while metadata.current.nextOffset < end {
             guard await pause(before: deadline) else { return }
@@ -40,7 +40,8 @@ struct MetadataSpread: Sendable {
     ) async {
         repeat {
             let answer: WireDescribeNodeResponse? = try? await peers.client(for: broker).call(
-                NodeDoor.path, WireDescribeNodeRequest(), timeout: deadline - SystemClock.now)
+                MethodPath.describeNode, WireDescribeNodeRequest(),
+                timeout: deadline - SystemClock.now)
             // Who can't be asked is asked by no client either.
             guard let answer, answer.metadataOffset < end.rawValue else { return }
         } while await pause(before: deadline)

@@ -3,10 +3,8 @@ internal import NIOCore
 
 /// One call to a service of this broker: who asks, until when, and where the one answer goes.
 ///
-/// Services are what a broker does for clients and for other brokers, whatever protocol those speak. This
-/// folder knows partitions, offsets, epochs and `Failure`, and nothing of protobuf, RPC or HTTP/2. The folder
-/// `Door` knows those: it decodes a request, calls a service and encodes the answer. Another protocol is
-/// another such folder.
+/// Services are what a broker does for clients and other brokers, in any protocol. A protocol handler decodes a
+/// request, calls a service and encodes the response. Services use protobuf only for requests that they may forward.
 ///
 /// - What partitions do is a value: a `PartitionRequest`, handed to `PartitionService.perform` with a
 ///   `ServiceCall`. It is served here or passed on to the partition's leader, or its caller hears who leads.

@@ -48,15 +48,14 @@ import Testing
     private let connection: KafkaConnection
 
     init() throws {
-        var routes = KafkaRoutes()
-        routes.serve(Kafka.Produce.self, 3...12, isPipelined: true) { [begun] _, call in
+        var routes = KafkaRoutes(handlers: [KafkaVersions()])
+        routes.serve(Kafka.Produce.self, 3...12, .init(isPipelined: true)) { [begun] _, call in
             call.exchange.onCancel = { begun.cancelled += 1 }
             begun.produces.append(call)
         }
         routes.serve(Kafka.Heartbeat.self, 0...4) { [begun] _, call in
             begun.heartbeats.append(call)
         }
-        KafkaVersions.register(in: &routes)
         let door = KafkaDoor(
             routes: routes, maxRequestBytes: 1 << 20,
             security: try NodeSecurity(.defaults, logger: Logger(label: "test")),
@@ -171,13 +170,12 @@ import Testing
         let response = try Kafka.ApiVersions.response(
             from: try #require(answer.getSlice(at: 4, length: answer.readableBytes - 4)), version: 3
         ).response
-        #expect(
-            response.apiKeys == [
-                // From 0, or librdkafka compresses nothing.
-                .init(apiKey: 0, minVersion: 0, maxVersion: 12),
-                .init(apiKey: 12, minVersion: 0, maxVersion: 4),
-                .init(apiKey: 18, minVersion: 0, maxVersion: 4),
-            ])
+        let others = KafkaAPITable.entries.map(\.key).filter { $0 != 18 }
+        #expect(response.apiKeys.map(\.apiKey) == others + [18])
+        // From 0, or librdkafka compresses nothing.
+        #expect(response.apiKeys.first == .init(apiKey: 0, minVersion: 0, maxVersion: 12))
+        #expect(response.apiKeys.contains(.init(apiKey: 12, minVersion: 0, maxVersion: 4)))
+        #expect(response.apiKeys.last == .init(apiKey: 18, minVersion: 0, maxVersion: 4))
     }
 
     @Test(arguments: [(0, 2), (0, 13), (77, 0)] as [(Int16, Int16)])

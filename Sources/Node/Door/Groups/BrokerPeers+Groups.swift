@@ -49,7 +49,7 @@ extension BrokerPeers {
     ) throws(Failure) -> ClientStream {
         let body = try PayloadEncoding.protobuf.encode(request)
         return client(for: broker, .memberStreams).serverStream(
-            GroupsDoor.path + "Join", [body],
+            MethodPath.groups + "Join", [body],
             headers: Self.headers(of: call)
         ) { message in
             do throws(Failure) {

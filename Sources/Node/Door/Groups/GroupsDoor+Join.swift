@@ -44,7 +44,9 @@ extension GroupsDoor {
         } elsewhere: { broker, call in
             var request = WireLeaveGroupRequest()
             (request.group, request.memberID) = (group, member)
-            peers.send(request, to: broker, Self.path + "Leave", timeout: .seconds(10), for: call) {
+            peers.send(
+                request, to: broker, MethodPath.groups + "Leave", timeout: .seconds(10), for: call
+            ) {
                 (_: WireLeaveGroupResponse) in GroupAnswer.done
             }
         }

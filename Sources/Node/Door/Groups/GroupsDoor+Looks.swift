@@ -13,9 +13,7 @@ extension GroupsDoor {
         _ request: WireDeleteGroupRequest, _ partition: GroupPartition, _ call: ServerCall
     ) {
         partition.perform(
-            call.forService { result in
-                call.end(with: result) { _ in call.respond(WireDeleteGroupResponse()) }
-            }
+            call.answering(mayBePassedOn: false) { _ in WireDeleteGroupResponse() }
         ) { .deleteGroup(request.group, $0) }
     }
 
@@ -58,7 +56,8 @@ extension GroupsDoor {
                 var request = WireListGroupsRequest()
                 request.localOnly = true
                 peers.send(
-                    request, to: registration, Self.path + "ListGroups", timeout: .seconds(10),
+                    request, to: registration, MethodPath.groups + "ListGroups",
+                    timeout: .seconds(10),
                     for: part
                 ) { (response: WireListGroupsResponse) in response }
             } else {

@@ -2,6 +2,7 @@ internal import Essentials
 internal import Groups
 internal import Protocol
 internal import RPC
+internal import SwiftProtobuf
 
 /// What members say beside their streams.
 extension GroupsDoor {
@@ -28,7 +29,8 @@ extension GroupsDoor {
                     if request.hasOwned_p || request.hasSubscription_p {
                         return heartbeat(request, partition, call)
                     }
-                    respond(epoch: request.memberEpoch, to: call)
+                    call.respond(
+                        WireUpdateMemberResponse.with { $0.memberEpoch = request.memberEpoch })
                 }
             }
         ) { .propose(proposal, $0) }
@@ -47,22 +49,14 @@ extension GroupsDoor {
             heartbeat.topicPattern = request.topicPattern
         }
         partition.perform(
-            call.forService { result in
-                call.end(with: result) { answer in
-                    let epoch =
-                        if case .heartbeat(let now) = answer { now.epoch } else {
-                            request.memberEpoch
-                        }
-                    respond(epoch: epoch, to: call)
-                }
+            call.answering(mayBePassedOn: false) { answer in
+                let epoch =
+                    if case .heartbeat(let now) = answer { now.epoch } else {
+                        request.memberEpoch
+                    }
+                return WireUpdateMemberResponse.with { $0.memberEpoch = epoch }
             }
         ) { [heartbeat] in .heartbeat(heartbeat, $0) }
-    }
-
-    private func respond(epoch: Int32, to call: ServerCall) {
-        var answer = WireUpdateMemberResponse()
-        answer.memberEpoch = epoch
-        call.respond(answer)
     }
 
     func leave(
@@ -73,9 +67,7 @@ extension GroupsDoor {
                 .invalidRequest, "say who leaves: `member_id` and `instance_id` are both empty")
         }
         partition.perform(
-            call.forService { result in
-                call.end(with: result) { _ in call.respond(WireLeaveGroupResponse()) }
-            }
+            call.answering(mayBePassedOn: false) { _ in WireLeaveGroupResponse() }
         ) {
             .leave(
                 group: request.group, member: request.memberID.isEmpty ? nil : request.memberID,

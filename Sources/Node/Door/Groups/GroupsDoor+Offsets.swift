@@ -83,18 +83,16 @@ extension GroupsDoor {
             group: request.group, member: request.memberID,
             epoch: request.memberID.isEmpty ? -1 : request.memberEpoch, entries: entries)
         partition.perform(
-            call.forService { result in
-                call.end(with: result) { answer in
-                    var others = answer.refusals[...]
-                    var response = WireCommitOffsetsResponse()
-                    var messages = ErrorMessageBudget()
-                    response.results = request.offsets.indices.map { index in
-                        WireOffsetCommitResult(
-                            request.offsets[index].topic, request.offsets[index].partition,
-                            refusals[index] ?? (others.popFirst() ?? nil), &messages)
-                    }
-                    call.respond(response)
+            call.answering(mayBePassedOn: false) { answer in
+                var others = answer.refusals[...]
+                var response = WireCommitOffsetsResponse()
+                var messages = ErrorMessageBudget()
+                response.results = request.offsets.indices.map { index in
+                    WireOffsetCommitResult(
+                        request.offsets[index].topic, request.offsets[index].partition,
+                        refusals[index] ?? (others.popFirst() ?? nil), &messages)
                 }
+                return response
             }
         ) { .commit(input, $0) }
     }
@@ -145,24 +143,22 @@ extension GroupsDoor {
         let names = TopicNames(groups.metadata.current)
         let deleted = names.partitions(request.partitions)
         partition.perform(
-            call.forService { result in
-                call.end(with: result) { answer in
-                    var response = WireDeleteOffsetsResponse()
-                    var messages = ErrorMessageBudget()
-                    response.results = zip(deleted, answer.refusals).map { partition, refusal in
-                        WireOffsetCommitResult(
-                            names.image.topics[partition.topic]?.name ?? "", partition.partition,
-                            refusal, &messages)
-                    }
-                    for topic in request.partitions
-                    where names.id(named: topic.topic, id: topic.topicID) == nil {
-                        let refusal = PartitionService.unknownTopic(topic.topic)
-                        response.results += topic.partitions.map {
-                            WireOffsetCommitResult(topic.topic, $0, refusal, &messages)
-                        }
-                    }
-                    call.respond(response)
+            call.answering(mayBePassedOn: false) { answer in
+                var response = WireDeleteOffsetsResponse()
+                var messages = ErrorMessageBudget()
+                response.results = zip(deleted, answer.refusals).map { partition, refusal in
+                    WireOffsetCommitResult(
+                        names.image.topics[partition.topic]?.name ?? "", partition.partition,
+                        refusal, &messages)
                 }
+                for topic in request.partitions
+                where names.id(named: topic.topic, id: topic.topicID) == nil {
+                    let refusal = PartitionService.unknownTopic(topic.topic)
+                    response.results += topic.partitions.map {
+                        WireOffsetCommitResult(topic.topic, $0, refusal, &messages)
+                    }
+                }
+                return response
             }
         ) { .deleteOffsets(group: request.group, deleted, $0) }
     }

@@ -13,8 +13,6 @@ internal import SwiftProtobuf
 /// Any broker takes these calls. What concerns one group is answered by its coordinator: the call is passed on to
 /// it byte for byte, where this broker is not it.
 struct GroupsDoor: Sendable {
-    static let path = "/millrace.v1.Groups/"
-
     let groups: GroupService
     let partitions: PartitionService
     let peers: BrokerPeers
@@ -25,7 +23,7 @@ struct GroupsDoor: Sendable {
     private static let pause = TimeAmount.milliseconds(50)
 
     func register(in router: inout Router) {
-        router.serve(Self.path + "Join", streaming: true) { call throws(Failure) in
+        router.serve(MethodPath.groups + "Join", streaming: true) { call throws(Failure) in
             join(try call.decode(WireJoinGroupRequest.self), call)
         }
         serve(
@@ -54,10 +52,10 @@ struct GroupsDoor: Sendable {
             "DescribeGroup", in: &router, access: { GroupAccess(.describe, $0.group) },
             here: describe
         ) { response, visibility in response.filter(by: visibility) }
-        router.serve(Self.path + "FindCoordinator") { call throws(Failure) in
+        router.serve(MethodPath.groups + "FindCoordinator") { call throws(Failure) in
             try findCoordinator(of: try call.decode(WireFindCoordinatorRequest.self).group, call)
         }
-        router.serve(Self.path + "ListGroups") { call throws(Failure) in
+        router.serve(MethodPath.groups + "ListGroups") { call throws(Failure) in
             list(try call.decode(WireListGroupsRequest.self), call)
         }
     }
@@ -68,7 +66,8 @@ struct GroupsDoor: Sendable {
         access: @escaping @Sendable (Request) -> GroupAccess,
         here: @escaping @Sendable (Request, GroupPartition, ServerCall) throws(Failure) -> Void
     ) {
-        router.serve(Self.path + method, maxRequestBytes: maxRequestBytes) { call throws(Failure) in
+        router.serve(MethodPath.groups + method, maxRequestBytes: maxRequestBytes) {
+            call throws(Failure) in
             let request = try call.decode(Request.self)
             answer(call, access(request), until: call.eventLoop.now + Self.patience) {
                 partition throws(Failure) in try here(request, partition, call)
@@ -86,7 +85,7 @@ struct GroupsDoor: Sendable {
         filter: @escaping @Sendable (inout Response, Visibility) -> Void
     ) {
         CoordinatorMethod<CoordinatedGroups, Request, Response>(
-            path: Self.path + method, coordinators: groups.coordinators, peers: peers,
+            path: MethodPath.groups + method, coordinators: groups.coordinators, peers: peers,
             admit: { request, caller throws(Failure) in
                 let access = access(request)
                 try groups.authorize(access, of: caller)

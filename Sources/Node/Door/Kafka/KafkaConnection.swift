@@ -83,7 +83,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             door.maxRequestBytes, memory.budget.limits.largestRequest - Self.overheadBytes)
         frames = KafkaFrames { [routes = door.routes, signIn] key in
             if signIn.isOwed { return KafkaSignIn.maxRequestBytes }
-            return min(limit, routes[key]?.maxRequestBytes ?? Router.smallRequest)
+            return min(limit, routes[key]?.options.maxRequestBytes ?? Router.smallRequest)
         }
     }
 

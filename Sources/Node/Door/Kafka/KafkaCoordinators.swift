@@ -12,24 +12,24 @@ struct KafkaCoordinators: Sendable {
     let groups: GroupService
     let transactions: TransactionService
 
-    func register(in routes: inout KafkaRoutes) {
-        routes.serve(Kafka.FindCoordinator.self, 0...6) { request, call in
-            let keys = call.version >= 4 ? request.coordinatorKeys : [request.key]
-            switch request.keyType {
-            case 0:
-                find(keys, among: groups.coordinators, for: call) { group throws(Failure) in
-                    try groups.authorize(GroupAccess(.describe, group), of: call.caller)
-                }
-            case 1:
-                find(keys, among: transactions.coordinators, for: call) { id throws(Failure) in
-                    try transactions.authorize(.describe(id: id), of: call.caller)
-                }
-            default:
-                let failure = Failure(
-                    .invalidRequest,
-                    "clients need no coordinators but those of groups and transactions")
-                answer(keys.map { Response.Coordinator(key: $0, failure) }, call)
+    func findCoordinator(
+        _ request: Kafka.FindCoordinator.Request, for call: KafkaCall<Kafka.FindCoordinator>
+    ) {
+        let keys = call.version >= 4 ? request.coordinatorKeys : [request.key]
+        switch request.keyType {
+        case 0:
+            find(keys, among: groups.coordinators, for: call) { group throws(Failure) in
+                try groups.authorize(GroupAccess(.describe, group), of: call.caller)
             }
+        case 1:
+            find(keys, among: transactions.coordinators, for: call) { id throws(Failure) in
+                try transactions.authorize(.describe(id: id), of: call.caller)
+            }
+        default:
+            let failure = Failure(
+                .invalidRequest,
+                "clients need no coordinators but those of groups and transactions")
+            answer(keys.map { Response.Coordinator(key: $0, failure) }, call)
         }
     }
 

@@ -7,7 +7,7 @@ internal import Telemetry
 
 /// Serves clients that speak Kafka's own protocol, unchanged.
 ///
-/// What each API does is in the files beside this one, which add themselves to `KafkaRoutes`.
+/// `KafkaAPITable` lists the supported APIs and their handlers.
 struct KafkaDoor: Door {
     let routes: KafkaRoutes
     /// `socket.request.max.bytes`.

@@ -2,26 +2,6 @@ internal import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-extension Failure {
-    /// The code by which clients that know only codes decide what to do.
-    ///
-    /// What passes is never an unknown error, which some of them take for the end.
-    var kafkaCode: ErrorCode {
-        if let code { return code }
-        return switch status {
-        case .unavailable, .deadlineExceeded, .cancelled, .aborted: .requestTimedOut
-        case .invalidArgument, .outOfRange, .unimplemented: .invalidRequest
-        case .resourceExhausted: .throttlingQuotaExceeded
-        case .dataLoss: .corruptMessage
-        default: .unknownServerError
-        }
-    }
-
-    init(_ error: any Error) {
-        self = (error as? Failure) ?? Failure(.unknownServerError, "\(error)")
-    }
-}
-
 /// Who leads now, for clients that went to an old leader, so that they need not ask for it (KIP-951).
 struct KafkaLeaderHints {
     struct Leader {

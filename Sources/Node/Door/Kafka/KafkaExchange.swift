@@ -132,9 +132,9 @@ final class KafkaExchange: @unchecked Sendable {
     /// The partitions that its connection reads.
     var fetchSession: KafkaFetchSession { connection.fetchSession }
 
-    /// Whether it may begin before others of its kind are answered: see `KafkaRoutes.serve`.
+    /// Whether it may begin before others of its kind are answered: see `KafkaRoute.Options`.
     var isPipelined: Bool {
-        route.map { $0.isPipelined && $0.versions.contains(header.version) } ?? false
+        route.map { $0.options.isPipelined && $0.versions.contains(header.version) } ?? false
     }
 
     var hasBegun: Bool {
@@ -205,7 +205,7 @@ final class KafkaExchange: @unchecked Sendable {
 
 /// A request to `API`, for the handler that answers it.
 struct KafkaCall<API: KafkaAPI>: Sendable {
-    /// Only for handlers that run on the connection's event loop: see `KafkaRoutes.serve`.
+    /// Only for handlers that run on the connection's event loop: see `KafkaRoute.Options`.
     let exchange: KafkaExchange
     let caller: Caller
     /// Where the handler runs: on the connection's event loop, or on the `LargeRequestLoop`.

@@ -4,7 +4,6 @@ internal import KafkaWire
 internal import Metadata
 internal import NIOCore
 internal import Port
-internal import RPC
 
 /// One `Fetch`: reads from the partitions that this broker leads, or follows, and waits until there is enough in them.
 ///
@@ -64,10 +63,11 @@ final class KafkaFetch: @unchecked Sendable {
     /// `readOn` is on the stack, since what is in memory is read at once, or it continues in a later turn.
     private var isStarting = false
 
-    static func register(_ partitions: PartitionService, in routes: inout KafkaRoutes) {
-        routes.serve(
-            Kafka.Fetch.self, 4...17, maxRequestBytes: Router.partitionList, usesConnection: true
-        ) { request, call in
+    /// Starts a `KafkaFetch` for each request.
+    struct Handler: Sendable {
+        let partitions: PartitionService
+
+        func fetch(_ request: Kafka.Fetch.Request, for call: KafkaCall<Kafka.Fetch>) {
             do throws(Failure) {
                 let scope = try call.exchange.fetchSession.begin(request, version: call.version)
                 KafkaFetch(request, scope, call, partitions).start()

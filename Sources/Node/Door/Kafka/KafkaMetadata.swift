@@ -4,7 +4,6 @@ internal import Essentials
 internal import HashTreeCollections
 internal import KafkaWire
 internal import Metadata
-internal import RPC
 
 /// `Metadata`: tells where topics and brokers are, and makes topics that are asked for if it may.
 struct KafkaMetadata: Sendable {
@@ -18,17 +17,10 @@ struct KafkaMetadata: Sendable {
     private static let patience = Duration.seconds(3)
     private static let pause = Duration.milliseconds(20)
 
-    func register(in routes: inout KafkaRoutes) {
-        routes.answer(
-            Kafka.Metadata.self, 0...13, maxRequestBytes: Router.partitionList
-        ) { request, context in
-            await describe(request, version: context.version, for: context.caller)
-        }
-    }
-
-    private func describe(
-        _ request: Kafka.Metadata.Request, version: Int16, for caller: Caller
+    func metadata(
+        _ request: Kafka.Metadata.Request, _ context: KafkaContext
     ) async -> Kafka.Metadata.Response {
+        let (version, caller) = (context.version, context.caller)
         // Java's clients send an empty name beside an id.
         let named = request.topics?.map {
             $0.topicID == .zero ? $0 : .init(topicID: $0.topicID, name: nil)

@@ -1,22 +1,12 @@
 internal import Essentials
 internal import KafkaWire
 internal import NIOCore
-internal import RPC
 
 /// `ListOffsets` and `OffsetForLeaderEpoch`: finds offsets in partitions that this broker leads.
 struct KafkaOffsets: Sendable {
     let partitions: PartitionService
 
-    func register(in routes: inout KafkaRoutes) {
-        routes.serve(
-            Kafka.ListOffsets.self, 1...10, maxRequestBytes: Router.partitionList
-        ) { request, call in list(request, for: call) }
-        routes.serve(
-            Kafka.OffsetForLeaderEpoch.self, 2...4, maxRequestBytes: Router.partitionList
-        ) { request, call in findEnds(request, for: call) }
-    }
-
-    private func list(
+    func listOffsets(
         _ request: Kafka.ListOffsets.Request, for call: KafkaCall<Kafka.ListOffsets>
     ) {
         typealias Response = Kafka.ListOffsets.Response
@@ -71,7 +61,7 @@ struct KafkaOffsets: Sendable {
             })
     }
 
-    private func findEnds(
+    func offsetForLeaderEpoch(
         _ request: Kafka.OffsetForLeaderEpoch.Request,
         for call: KafkaCall<Kafka.OffsetForLeaderEpoch>
     ) {

@@ -13,14 +13,7 @@ struct KafkaProduce: Sendable {
     /// More than real producers send in one request, since each batch waits for the replication of the previous one.
     private static let partitionsPerBatch = 4_096
 
-    func register(in routes: inout KafkaRoutes) {
-        routes.serve(
-            Kafka.Produce.self, 3...12, maxRequestBytes: .max, isPipelined: true,
-            usesConnection: true
-        ) { request, call in produce(request, for: call) }
-    }
-
-    private func produce(_ request: Kafka.Produce.Request, for call: KafkaCall<Kafka.Produce>) {
+    func produce(_ request: Kafka.Produce.Request, for call: KafkaCall<Kafka.Produce>) {
         let acks: Acknowledgement
         switch request.acks {
         case -1: acks = .all

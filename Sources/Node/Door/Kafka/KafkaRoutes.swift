@@ -1,14 +1,15 @@
+internal import Configuration
 internal import Essentials
 internal import KafkaWire
+internal import Metadata
 internal import NIOCore
 internal import RPC
 
-/// Which APIs of Kafka's protocol are served, in which versions, and by whom; filled before a broker starts.
-///
-/// Clients take the highest version that both sides know, and never fall back: a version belongs here only when
-/// everything is done that it asks for. To add APIs, write a file beside this one with a type that has
-/// `register(in:)`, and name it in `KafkaRoutes.init(_:)`.
+/// Dispatches Kafka requests: the APIs of `KafkaAPITable`, bound to the handlers of one broker.
 struct KafkaRoutes: Sendable {
+    typealias AsyncHandler<API: KafkaAPI> =
+        @Sendable (API.Request, KafkaContext) async -> API.Response
+
     /// A costlier request starts in a later turn of the event loop, so that a client cannot occupy the loop with a series.
     private static let maxBytesWithoutYielding = 128 * RequestCost.bytesPerElement
     /// A costlier request is handled on the `LargeRequestLoop`.
@@ -16,37 +17,35 @@ struct KafkaRoutes: Sendable {
 
     private var routes: [Int16: KafkaRoute] = [:]
 
-    /// None yet.
-    init() {}
-
-    /// Everything that a broker serves.
-    init(
-        _ services: Services, createsTopicsAutomatically: Bool,
-        admin: KafkaAdmin
-    ) {
-        let topics = KafkaTopics(
-            metadata: services.metadata.metadata, admin: admin)
-        KafkaMetadata(
-            service: services.metadata, topics: createsTopicsAutomatically ? topics : nil
-        ).register(in: &self)
-        KafkaProduce(partitions: services.partitions).register(in: &self)
-        KafkaFetch.register(services.partitions, in: &self)
-        KafkaOffsets(partitions: services.partitions).register(in: &self)
-        KafkaCoordinators(groups: services.groups, transactions: services.transactions).register(
-            in: &self)
-        KafkaTransactions(
-            transactions: services.transactions, partitions: services.partitions
-        ).register(in: &self)
-        KafkaShareGroups(queues: admin.queues).register(in: &self)
-        KafkaGroups(groups: services.groups, transactions: services.transactions).register(
-            in: &self)
-        topics.register(in: &self)
-        admin.register(in: &self)
-        KafkaSignIn.register(in: &self)
-        // Last, since it tells of all others.
-        KafkaVersions.register(in: &self) { [metadata = services.metadata.metadata] in
-            metadata.current
+    /// Creates routes for the APIs that these handlers serve.
+    init(handlers: [any Sendable]) {
+        for entry in KafkaAPITable.entries {
+            for handler in handlers { entry.bind(handler, &self) }
         }
+    }
+
+    /// Creates routes for all APIs.
+    init(_ services: Services, spread: MetadataSpread, configuration: NodeConfiguration) {
+        let metadata = services.metadata.metadata
+        let admin = KafkaAdmin(services: services, spread: spread, configuration: configuration)
+        let topics = KafkaTopics(metadata: metadata, admin: admin)
+        self.init(handlers: [
+            admin, topics,
+            KafkaMetadata(
+                service: services.metadata,
+                topics: configuration.createsTopicsAutomatically ? topics : nil),
+            KafkaProduce(partitions: services.partitions),
+            KafkaFetch.Handler(partitions: services.partitions),
+            KafkaOffsets(partitions: services.partitions),
+            KafkaCoordinators(groups: services.groups, transactions: services.transactions),
+            KafkaGroups(groups: services.groups, transactions: services.transactions),
+            KafkaTransactions(transactions: services.transactions, partitions: services.partitions),
+            KafkaShareGroups(service: services.queues),
+            KafkaSignIn.Handler(),
+            KafkaVersions(image: { metadata.current }),
+        ])
+        let missing = KafkaAPITable.entries.filter { routes[$0.key] == nil }.map(\.name)
+        invariant(missing.isEmpty, "no handler was created for \(missing)")
     }
 
     subscript(key: Int16) -> KafkaRoute? { routes[key] }
@@ -56,33 +55,16 @@ struct KafkaRoutes: Sendable {
         ["unknown"] + routes.values.sorted { $0.number < $1.number }.map(\.name)
     }
 
-    /// The keys of all APIs, and how they are served.
-    var all: [(key: Int16, route: KafkaRoute)] {
-        routes.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
-    }
-
-    /// Has `handler` answer requests, on `KafkaCall.eventLoop`.
-    ///
-    /// - Parameters:
-    ///   - maxRequestBytes: the largest request, if that is less than the broker takes.
-    ///   - isPipelined: such a request may begin while others of its kind before it wait for their answers, and takes
-    ///     effect after them all the same. Other requests wait until those before them are answered.
-    ///   - usesConnection: the handler uses `KafkaCall.exchange`, so it runs on the connection's event loop however large
-    ///     the request is, and must yield that loop itself.
+    /// Serves an API with a handler that runs on `KafkaCall.eventLoop`.
     mutating func serve<API: KafkaAPI>(
-        _ api: API.Type, _ versions: ClosedRange<Int16>,
-        maxRequestBytes: Int = Router.smallRequest, isPipelined: Bool = false,
-        usesConnection: Bool = false,
+        _ api: API.Type, _ versions: ClosedRange<Int16>, _ options: KafkaRoute.Options = .init(),
         _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
     ) {
-        add(
-            api, versions, maxRequestBytes: maxRequestBytes, isPipelined: isPipelined,
-            usesConnection: usesConnection, Self.auditing(handler))
+        add(api, versions, options, Self.auditing(handler))
     }
 
     private mutating func add<API: KafkaAPI>(
-        _ api: API.Type, _ versions: ClosedRange<Int16>, maxRequestBytes: Int,
-        isPipelined: Bool = false, usesConnection: Bool = false,
+        _ api: API.Type, _ versions: ClosedRange<Int16>, _ options: KafkaRoute.Options,
         _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
     ) {
         invariant(
@@ -90,17 +72,16 @@ struct KafkaRoutes: Sendable {
             "\(api) can't be read in all of \(versions)")
         routes[api.key] = KafkaRoute(
             name: "\(api)", number: routes[api.key]?.number ?? routes.count + 1, versions: versions,
-            maxRequestBytes: maxRequestBytes,
-            isPipelined: isPipelined
+            options: options
         ) { exchange throws(KafkaWireError) in
             let (request, placeholders, bytes) = try api.request(
                 from: exchange.body, version: exchange.header.version, charge: exchange.charge)
-            let isLarge = bytes > Self.maxBytesOnConnectionLoop && !usesConnection
+            let isLarge = bytes > Self.maxBytesOnConnectionLoop && !options.usesConnection
             let call = KafkaCall<API>(
                 exchange, on: isLarge ? LargeRequestLoop.shared.eventLoop : exchange.eventLoop,
                 placeholders: placeholders)
             // A pipelined request starts at once, because the next one must take effect after it.
-            guard bytes > Self.maxBytesWithoutYielding, !isPipelined else {
+            guard bytes > Self.maxBytesWithoutYielding, !options.isPipelined else {
                 return handler(request, call)
             }
             let queued = QueuedHandler { handler(request, call) }
@@ -109,16 +90,13 @@ struct KafkaRoutes: Sendable {
         }
     }
 
-    /// Has the asynchronous `body` answer requests, off the event loop.
-    ///
-    /// It runs in a task that is cancelled when the client is gone.
-    mutating func answer<API: KafkaAPI>(
-        _ api: API.Type, _ versions: ClosedRange<Int16>,
-        maxRequestBytes: Int = Router.smallRequest,
-        _ body: @escaping @Sendable (API.Request, KafkaContext) async -> API.Response
+    /// Serves an API with a handler that runs in a task, which is cancelled if the client disconnects.
+    mutating func serveInTask<API: KafkaAPI>(
+        _ api: API.Type, _ versions: ClosedRange<Int16>, _ options: KafkaRoute.Options,
+        _ body: @escaping AsyncHandler<API>
     ) {
         let audited = api as? any AuditedAPI.Type
-        add(api, versions, maxRequestBytes: maxRequestBytes) { request, call in
+        add(api, versions, options) { request, call in
             let record = Self.auditor(of: request, call, as: audited)
             let context = KafkaContext(caller: call.caller, version: call.version)
             let task = Task(
@@ -137,12 +115,30 @@ struct KafkaRoutes: Sendable {
 
 /// One API that is served.
 struct KafkaRoute: Sendable {
+    struct Options: Sendable {
+        /// The size limit of a request, unless `socket.request.max.bytes` is lower.
+        var maxRequestBytes = Router.smallRequest
+        /// A request may start while earlier pipelined requests await their responses, and still takes effect after them.
+        ///
+        /// Other requests wait until all earlier ones have been responded to.
+        var isPipelined = false
+        /// The handler uses `KafkaCall.exchange`, so it always runs on the connection's event loop.
+        ///
+        /// It must yield that loop itself while it works on a large request.
+        var usesConnection = false
+
+        /// For requests that may list many partitions.
+        static let large = Self(maxRequestBytes: Router.partitionList)
+        static let produce = Self(maxRequestBytes: .max, isPipelined: true, usesConnection: true)
+        static let fetch = Self(maxRequestBytes: Router.partitionList, usesConnection: true)
+        static let sasl = Self(maxRequestBytes: KafkaSignIn.maxRequestBytes)
+    }
+
     let name: String
     /// Counts from 1.
     let number: Int
     let versions: ClosedRange<Int16>
-    let maxRequestBytes: Int
-    let isPipelined: Bool
+    let options: Options
     /// Reads the request, and has it answered.
     let begin: @Sendable (KafkaExchange) throws(KafkaWireError) -> Void
 }

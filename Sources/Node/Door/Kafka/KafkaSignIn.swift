@@ -63,13 +63,18 @@ final class KafkaSignIn {
         }
     }
 
-    static func register(in routes: inout KafkaRoutes) {
-        // librdkafka uses version 1 only if 0 is offered, too.
-        routes.serve(Kafka.SaslHandshake.self, 0...1) { request, call in
+    /// Passes SASL requests to the authentication state of their connection.
+    struct Handler: Sendable {
+        func handshake(
+            _ request: Kafka.SaslHandshake.Request, for call: KafkaCall<Kafka.SaslHandshake>
+        ) {
             call.respond(call.exchange.signIn.choose(request.mechanism, version: call.version))
         }
-        routes.serve(Kafka.SaslAuthenticate.self, 0...2, maxRequestBytes: maxRequestBytes) {
-            request, call in authenticate(String(buffer: request.authBytes), call)
+
+        func authenticate(
+            _ request: Kafka.SaslAuthenticate.Request, for call: KafkaCall<Kafka.SaslAuthenticate>
+        ) {
+            KafkaSignIn.authenticate(String(buffer: request.authBytes), call)
         }
     }
 

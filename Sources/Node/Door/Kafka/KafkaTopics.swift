@@ -14,30 +14,30 @@ struct KafkaTopics: Sendable {
     /// Of the topics that one request asks for, so many are made.
     private static let mostAtOnce = 100
 
-    func register(in routes: inout KafkaRoutes) {
-        routes.answer(Kafka.CreateTopics.self, 2...7) { request, context in
-            var response = Kafka.CreateTopics.Response()
-            if let refusal = Failure(partitionsInRequest: partitionCount(of: request)) {
-                response.topics = request.topics.map { topic in
-                    var answer = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
-                    (answer.error, answer.errorMessage) = refusal.kafkaAnswer
-                    return answer
-                }
-                return response
-            }
-            // A client that is gone has given up, and asks again.
-            for topic in request.topics where !Task.isCancelled {
-                response.topics.append(
-                    await create(topic, validateOnly: request.validateOnly, for: context.caller))
-            }
-            guard !request.validateOnly else { return response }
-            await admin.spread.untilAllKnow()
-            guard context.version >= 5 else { return response }
-            for index in response.topics.indices where response.topics[index].error == nil {
-                await addConfigs(to: &response.topics[index], for: context.caller)
+    func createTopics(
+        _ request: Kafka.CreateTopics.Request, _ context: KafkaContext
+    ) async -> Kafka.CreateTopics.Response {
+        var response = Kafka.CreateTopics.Response()
+        if let refusal = Failure(partitionsInRequest: partitionCount(of: request)) {
+            response.topics = request.topics.map { topic in
+                var answer = Kafka.CreateTopics.Response.Topic(name: topic.name, configs: [])
+                (answer.error, answer.errorMessage) = refusal.kafkaAnswer
+                return answer
             }
             return response
         }
+        // A client that is gone has given up, and asks again.
+        for topic in request.topics where !Task.isCancelled {
+            response.topics.append(
+                await create(topic, validateOnly: request.validateOnly, for: context.caller))
+        }
+        guard !request.validateOnly else { return response }
+        await admin.spread.untilAllKnow()
+        guard context.version >= 5 else { return response }
+        for index in response.topics.indices where response.topics[index].error == nil {
+            await addConfigs(to: &response.topics[index], for: context.caller)
+        }
+        return response
     }
 
     private func partitionCount(of request: Kafka.CreateTopics.Request) -> Int {

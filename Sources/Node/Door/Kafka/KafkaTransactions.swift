@@ -6,7 +6,6 @@ internal import HashTreeCollections
 internal import KafkaWire
 internal import Metadata
 internal import NIOCore
-internal import Protocol
 internal import RPC
 internal import Transactions
 
@@ -18,36 +17,21 @@ struct KafkaTransactions: Sendable {
     let transactions: TransactionService
     let partitions: PartitionService
 
-    func register(in routes: inout KafkaRoutes) {
-        routes.serve(Kafka.InitProducerId.self, 0...5) { request, call in
-            initialize(request, for: call)
+    func addOffsetsToTxn(
+        _ request: Kafka.AddOffsetsToTxn.Request, for call: KafkaCall<Kafka.AddOffsetsToTxn>
+    ) {
+        let answered: ServiceCall<TransactionAnswer> = call.forService { result in
+            call.respond(.init(error: result.code(knowsFencing: call.version >= 2)))
         }
-        routes.serve(Kafka.AddPartitionsToTxn.self, 0...3) { request, call in
-            add(request, for: call)
-        }
-        routes.serve(Kafka.AddOffsetsToTxn.self, 0...4) { request, call in
-            let answered: ServiceCall<TransactionAnswer> = call.forService { result in
-                call.respond(.init(error: result.code(knowsFencing: call.version >= 2)))
-            }
-            transactions.add(
-                group: request.groupID,
-                by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
-                for: request.transactionalID, answered)
-        }
-        routes.serve(Kafka.EndTxn.self, 0...5) { request, call in end(request, for: call) }
-        routes.serve(Kafka.ListTransactions.self, 0...2) { request, call in list(request, for: call)
-        }
-        routes.serve(Kafka.DescribeTransactions.self, 0...0) { request, call in
-            describe(request, for: call)
-        }
-        routes.serve(Kafka.DescribeProducers.self, 0...0) { request, call in
-            describe(request, for: call)
-        }
+        transactions.add(
+            group: request.groupID,
+            by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
+            for: request.transactionalID, answered)
     }
 
     // MARK: Producers
 
-    private func initialize(
+    func initProducerId(
         _ request: Kafka.InitProducerId.Request, for call: KafkaCall<Kafka.InitProducerId>
     ) {
         let answered: ServiceCall<ProducerEpoch> = call.forService { result in
@@ -75,7 +59,7 @@ struct KafkaTransactions: Sendable {
         }
     }
 
-    private func add(
+    func addPartitionsToTxn(
         _ request: Kafka.AddPartitionsToTxn.Request, for call: KafkaCall<Kafka.AddPartitionsToTxn>
     ) {
         typealias Response = Kafka.AddPartitionsToTxn.Response
@@ -120,7 +104,7 @@ struct KafkaTransactions: Sendable {
             call.forService { respond($0.code(knowsFencing: call.version >= 2)) })
     }
 
-    private func end(_ request: Kafka.EndTxn.Request, for call: KafkaCall<Kafka.EndTxn>) {
+    func endTxn(_ request: Kafka.EndTxn.Request, for call: KafkaCall<Kafka.EndTxn>) {
         let answered: ServiceCall<TransactionAnswer> = call.forService { result in
             let next = try? result.get().producer
             call.respond(
@@ -143,7 +127,7 @@ struct KafkaTransactions: Sendable {
     // MARK: Operators
 
     /// Those that this broker coordinates: clients ask all.
-    private func list(
+    func listTransactions(
         _ request: Kafka.ListTransactions.Request, for call: KafkaCall<Kafka.ListTransactions>
     ) {
         typealias Listed = Kafka.ListTransactions.Response.Transaction
@@ -183,41 +167,40 @@ struct KafkaTransactions: Sendable {
         }
     }
 
-    private func describe(
+    func describeTransactions(
         _ request: Kafka.DescribeTransactions.Request,
         for call: KafkaCall<Kafka.DescribeTransactions>
     ) {
         typealias Described = Kafka.DescribeTransactions.Response.Transaction
-        let (names, local) = (TopicNames(partitions.metadata.current), partitions.local)
+        let image = partitions.metadata.current
         let answered: ServiceCall<[Described]> = call.forService {
             call.respond(.init(transactionStates: (try? $0.get()) ?? []))
         }
         answered.gather(request.transactionalIDs.withoutRepetition { $0 }) { id, part in
-            let found: ServiceCall<WireTransactionDescription> = part.part { result in
+            let found: ServiceCall<Transaction> = part.part { result in
                 guard case .success(let known) = result else {
                     return part.succeed([Described(error: result.code(), transactionalID: id)])
                 }
-                let topics = transactions.visibility(for: call.caller).filter(known.partitions) {
-                    .topic($0.topic)
+                var written: [TopicPartition] = []
+                for case .partition(let added) in known.participants { written.append(added) }
+                let topics = written.byTopic.compactMap { topic, numbers in
+                    image.topics[topic].map { Described.Topic(name: $0.name, partitions: numbers) }
                 }
+                let visibility = transactions.visibility(for: call.caller)
                 part.succeed([
                     Described(
-                        transactionalID: id, transactionState: known.state,
-                        transactionTimeoutMilliseconds: known.timeoutMs,
-                        transactionStartTime: known.hasStartedAt ? known.startedAt : -1,
-                        producerID: known.producer.producerID,
-                        producerEpoch: Int16(clamping: known.producer.producerEpoch),
-                        topics: topics.map {
-                            Described.Topic(name: $0.topic, partitions: $0.partitions)
-                        })
+                        transactionalID: id, transactionState: known.stateName,
+                        transactionTimeoutMilliseconds: Int32(clamping: known.timeout.milliseconds),
+                        transactionStartTime: known.isUnfinished ? known.startedAt : -1,
+                        producerID: known.producer.id, producerEpoch: known.producer.epoch,
+                        topics: visibility.filter(topics) { .topic($0.name) })
                 ])
             }
-            transactions.describe(
-                id, found.converting { WireTransactionDescription($0, of: id, at: local, names) })
+            transactions.describe(id, found)
         }
     }
 
-    private func describe(
+    func describeProducers(
         _ request: Kafka.DescribeProducers.Request, for call: KafkaCall<Kafka.DescribeProducers>
     ) {
         typealias Topic = Kafka.DescribeProducers.Response.Topic

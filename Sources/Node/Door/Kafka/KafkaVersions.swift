@@ -3,9 +3,10 @@ internal import HashTreeCollections
 internal import KafkaWire
 internal import Metadata
 
-/// `ApiVersions`: what clients ask first.
-enum KafkaVersions {
-    private static let own: ClosedRange<Int16> = 0...4
+/// Handles `ApiVersions`, the first request that clients send.
+struct KafkaVersions: Sendable {
+    /// Returns the latest metadata.
+    var image: @Sendable () -> MetadataImage = { MetadataImage() }
 
     /// Features of Kafka, by which its clients know what they may use, and the level at which this release has them.
     ///
@@ -16,17 +17,12 @@ enum KafkaVersions {
         ("group.version", 1), ("share.version", 1), ("transaction.version", 2),
     ]
 
-    /// Tells of everything that is in `routes` already, and of itself.
-    ///
-    /// - Parameter image: the newest metadata.
-    static func register(
-        in routes: inout KafkaRoutes,
-        image: @escaping @Sendable () -> MetadataImage = { MetadataImage() }
-    ) {
-        let apis = routes.all.map { entry(key: $0.key, $0.route.versions) } + [ownEntry]
-        routes.serve(Kafka.ApiVersions.self, own) { _, call in
-            call.respond(Kafka.ApiVersions.Response(apiKeys: apis, featuresOf: image()))
-        }
+    /// The entry of ApiVersions itself, which comes last in a response.
+    private static let own = advertised { $0 == Kafka.ApiVersions.key }
+    private static let all = advertised { $0 != Kafka.ApiVersions.key } + own
+
+    func apiVersions(_: Kafka.ApiVersions.Request, for call: KafkaCall<Kafka.ApiVersions>) {
+        call.respond(Kafka.ApiVersions.Response(apiKeys: Self.all, featuresOf: image()))
     }
 
     /// What becomes of a request that nobody serves.
@@ -37,24 +33,22 @@ enum KafkaVersions {
             let name = route?.name ?? "API \(header.apiKey)"
             return .hangUp(reason: "version \(header.version) of \(name) is not served")
         }
-        let response = Kafka.ApiVersions.Response(error: .unsupportedVersion, apiKeys: [ownEntry])
+        let response = Kafka.ApiVersions.Response(error: .unsupportedVersion, apiKeys: own)
         return .answer(
             Kafka.ApiVersions.frame(response, version: 0, correlationID: header.correlationID),
             owners: [])
     }
 
-    private static var ownEntry: Kafka.ApiVersions.Response.API {
-        entry(key: Kafka.ApiVersions.key, own)
-    }
-
-    private static func entry(
-        key: Int16, _ versions: ClosedRange<Int16>
-    ) -> Kafka.ApiVersions.Response.API {
-        // librdkafka before 2.11.1 sends most codecs uncompressed to a broker that does not tell of the first versions,
-        // which no client uses (KAFKA-18659).
-        let first = key == Kafka.Produce.key ? 0 : versions.lowerBound
-        return Kafka.ApiVersions.Response.API(
-            apiKey: key, minVersion: first, maxVersion: versions.upperBound)
+    private static func advertised(
+        where isIncluded: (Int16) -> Bool
+    ) -> [Kafka.ApiVersions.Response.API] {
+        KafkaAPITable.entries.filter { isIncluded($0.key) }.map { entry in
+            // librdkafka before 2.11.1 disables most codecs unless the broker advertises Produce from version 0, which no
+            // client uses (KAFKA-18659).
+            let first = entry.key == Kafka.Produce.key ? 0 : entry.versions.lowerBound
+            return .init(
+                apiKey: entry.key, minVersion: first, maxVersion: entry.versions.upperBound)
+        }
     }
 }
 

@@ -10,45 +10,54 @@ extension KafkaAdmin {
     /// What the log of the metadata is called, as if it were a topic.
     private static let metadataTopic = "__cluster_metadata"
 
-    func registerCluster(in routes: inout KafkaRoutes) {
-        routes.serve(Kafka.DescribeCluster.self, 0...2) { request, call in
-            call.respond(describe(request, for: call.caller))
+    func describeCluster(
+        _ request: Kafka.DescribeCluster.Request, for call: KafkaCall<Kafka.DescribeCluster>
+    ) {
+        call.respond(describe(request, for: call.caller))
+    }
+
+    func describeQuorum(
+        _ request: Kafka.DescribeQuorum.Request, _ context: KafkaContext
+    ) async -> Kafka.DescribeQuorum.Response {
+        do throws(Failure) {
+            return Kafka.DescribeQuorum.Response(
+                to: request,
+                try await ask(
+                    "Quorum/DescribeQuorum", WireDescribeQuorumRequest(), for: context.caller),
+                topic: Self.metadataTopic)
+        } catch {
+            let (code, message) = error.kafkaAnswer
+            return Kafka.DescribeQuorum.Response(error: code, errorMessage: message)
         }
-        routes.answer(Kafka.DescribeQuorum.self, 0...2) { request, context in
-            do throws(Failure) {
-                return Kafka.DescribeQuorum.Response(
-                    to: request,
-                    try await ask(
-                        "Quorum/DescribeQuorum", WireDescribeQuorumRequest(), for: context.caller),
-                    topic: Self.metadataTopic)
-            } catch {
-                let (code, message) = error.kafkaAnswer
-                return Kafka.DescribeQuorum.Response(error: code, errorMessage: message)
-            }
+    }
+
+    func updateFeatures(
+        _ request: Kafka.UpdateFeatures.Request, _ context: KafkaContext
+    ) async -> Kafka.UpdateFeatures.Response {
+        var response = Kafka.UpdateFeatures.Response()
+        do throws(Failure) {
+            try await update(request, for: context.caller)
+            response.results = request.featureUpdates.map { .init(feature: $0.feature) }
+        } catch {
+            (response.error, response.errorMessage) = error.kafkaAnswer
         }
-        routes.answer(Kafka.UpdateFeatures.self, 0...2) { request, context in
-            var response = Kafka.UpdateFeatures.Response()
-            do throws(Failure) {
-                try await update(request, for: context.caller)
-                response.results = request.featureUpdates.map { .init(feature: $0.feature) }
-            } catch {
-                (response.error, response.errorMessage) = error.kafkaAnswer
-            }
-            return response
+        return response
+    }
+
+    func unregisterBroker(
+        _ request: Kafka.UnregisterBroker.Request, _ context: KafkaContext
+    ) async -> Kafka.UnregisterBroker.Response {
+        var response = Kafka.UnregisterBroker.Response()
+        do throws(Failure) {
+            var wire = WireUnregisterBrokerRequest()
+            wire.id = request.brokerID
+            let _: WireUnregisterBrokerResponse = try await ask(
+                "Admin/UnregisterBroker", wire, for: context.caller)
+            await spread.untilAllKnow()
+        } catch {
+            (response.error, response.errorMessage) = error.kafkaAnswer
         }
-        routes.answer(Kafka.UnregisterBroker.self, 0...0) { request, context in
-            var response = Kafka.UnregisterBroker.Response()
-            do throws(Failure) {
-                var wire = WireUnregisterBrokerRequest()
-                wire.id = request.brokerID
-                let _: WireUnregisterBrokerResponse = try await ask(
-                    "Admin/UnregisterBroker", wire, for: context.caller)
-                await spread.untilAllKnow()
-            } catch {
-                (response.error, response.errorMessage) = error.kafkaAnswer
-            }
-            return response
-        }
+        return response
     }
 
     /// Raises the levels of features: all of them or none.

@@ -11,74 +11,83 @@ internal import Protocol
 /// Kafka knows topics, brokers, and as the broker without a name the defaults of all brokers. Those are the cluster's
 /// configs here, and for topics' configs among them Kafka has other names: `log.retention.ms` for `retention.ms`.
 extension KafkaAdmin {
-    func registerConfigs(in routes: inout KafkaRoutes) {
-        routes.answer(Kafka.DescribeConfigs.self, 1...4) { request, context in
-            var response = Kafka.DescribeConfigs.Response()
-            let resources = request.resources.withoutRepetition {
-                // "1", "01" and "+1" are the same broker.
-                let broker =
-                    $0.resourceType == NamedResource.brokerType ? Int32($0.resourceName) : nil
-                return "\($0.resourceType) \(broker?.description ?? $0.resourceName)"
-            }
-            for resource in resources where !Task.isCancelled {
-                response.results.append(await describe(resource, for: request, of: context.caller))
-            }
-            return response
+    func describeConfigs(
+        _ request: Kafka.DescribeConfigs.Request, _ context: KafkaContext
+    ) async -> Kafka.DescribeConfigs.Response {
+        var response = Kafka.DescribeConfigs.Response()
+        let resources = request.resources.withoutRepetition {
+            // "1", "01" and "+1" are the same broker.
+            let broker =
+                $0.resourceType == NamedResource.brokerType ? Int32($0.resourceName) : nil
+            return "\($0.resourceType) \(broker?.description ?? $0.resourceName)"
         }
-        routes.answer(Kafka.IncrementalAlterConfigs.self, 0...1) { request, context in
-            var response = Kafka.IncrementalAlterConfigs.Response()
-            for resource in request.resources where !Task.isCancelled {
-                var answer = Kafka.IncrementalAlterConfigs.Response.Resource(
-                    resourceType: resource.resourceType, resourceName: resource.resourceName)
-                do throws(Failure) {
-                    if resource.resourceType == Self.groupType {
-                        try await alterShareGroup(
-                            resource, validateOnly: request.validateOnly, for: context.caller)
-                        response.resources.append(answer)
-                        continue
-                    }
-                    let named = try NamedResource(resource.resourceType, resource.resourceName)
-                    let changes = try resource.configs.map { config throws(Failure) in
-                        try WireConfigAlteration(config, of: named)
-                    }
-                    try await alter(
-                        named, changes, validateOnly: request.validateOnly, for: context.caller)
-                } catch {
-                    (answer.error, answer.errorMessage) = error.kafkaAnswer
-                }
-                response.resources.append(answer)
-            }
-            await spread.untilAllKnow()
-            return response
+        for resource in resources where !Task.isCancelled {
+            response.results.append(await describe(resource, for: request, of: context.caller))
         }
-        routes.answer(Kafka.AlterConfigs.self, 0...2) { request, context in
-            var response = Kafka.AlterConfigs.Response()
-            for resource in request.resources where !Task.isCancelled {
-                var answer = Kafka.AlterConfigs.Response.Resource(
-                    resourceType: resource.resourceType, resourceName: resource.resourceName)
-                do throws(Failure) {
-                    let named = try NamedResource(resource.resourceType, resource.resourceName)
-                    try await alter(
-                        named, replacement(of: named, by: resource.configs),
-                        validateOnly: request.validateOnly, for: context.caller)
-                } catch {
-                    (answer.error, answer.errorMessage) = error.kafkaAnswer
-                }
-                response.resources.append(answer)
-            }
-            await spread.untilAllKnow()
-            return response
-        }
-        routes.serve(Kafka.ListConfigResources.self, 0...1) { request, call in
-            // The first version asks for the metrics of clients, of which none are kept.
+        return response
+    }
+
+    func incrementalAlterConfigs(
+        _ request: Kafka.IncrementalAlterConfigs.Request, _ context: KafkaContext
+    ) async -> Kafka.IncrementalAlterConfigs.Response {
+        var response = Kafka.IncrementalAlterConfigs.Response()
+        for resource in request.resources where !Task.isCancelled {
+            var answer = Kafka.IncrementalAlterConfigs.Response.Resource(
+                resourceType: resource.resourceType, resourceName: resource.resourceName)
             do throws(Failure) {
-                try services.cluster.authorize(.describeConfigs(topic: nil), of: call.caller)
+                if resource.resourceType == Self.groupType {
+                    try await alterShareGroup(
+                        resource, validateOnly: request.validateOnly, for: context.caller)
+                    response.resources.append(answer)
+                    continue
+                }
+                let named = try NamedResource(resource.resourceType, resource.resourceName)
+                let changes = try resource.configs.map { config throws(Failure) in
+                    try WireConfigAlteration(config, of: named)
+                }
+                try await alter(
+                    named, changes, validateOnly: request.validateOnly, for: context.caller)
             } catch {
-                return call.respond(.init(error: error.kafkaCode))
+                (answer.error, answer.errorMessage) = error.kafkaAnswer
             }
-            call.respond(
-                .init(configResources: call.version == 0 ? [] : list(request.resourceTypes)))
+            response.resources.append(answer)
         }
+        await spread.untilAllKnow()
+        return response
+    }
+
+    func alterConfigs(
+        _ request: Kafka.AlterConfigs.Request, _ context: KafkaContext
+    ) async -> Kafka.AlterConfigs.Response {
+        var response = Kafka.AlterConfigs.Response()
+        for resource in request.resources where !Task.isCancelled {
+            var answer = Kafka.AlterConfigs.Response.Resource(
+                resourceType: resource.resourceType, resourceName: resource.resourceName)
+            do throws(Failure) {
+                let named = try NamedResource(resource.resourceType, resource.resourceName)
+                try await alter(
+                    named, replacement(of: named, by: resource.configs),
+                    validateOnly: request.validateOnly, for: context.caller)
+            } catch {
+                (answer.error, answer.errorMessage) = error.kafkaAnswer
+            }
+            response.resources.append(answer)
+        }
+        await spread.untilAllKnow()
+        return response
+    }
+
+    func listConfigResources(
+        _ request: Kafka.ListConfigResources.Request, for call: KafkaCall<Kafka.ListConfigResources>
+    ) {
+        // The first version asks for the metrics of clients, of which none are kept.
+        do throws(Failure) {
+            try services.cluster.authorize(.describeConfigs(topic: nil), of: call.caller)
+        } catch {
+            return call.respond(.init(error: error.kafkaCode))
+        }
+        call.respond(
+            .init(configResources: call.version == 0 ? [] : list(request.resourceTypes)))
     }
 
     private func list(

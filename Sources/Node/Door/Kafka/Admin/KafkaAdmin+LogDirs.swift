@@ -1,20 +1,11 @@
 internal import Essentials
 internal import KafkaWire
-internal import RPC
 internal import Storage
 
 /// `DescribeLogDirs` and `AlterReplicaLogDirs`, which each broker answers for its own disks.
 extension KafkaAdmin {
-    func registerLogDirs(in routes: inout KafkaRoutes) {
-        routes.serve(
-            Kafka.DescribeLogDirs.self, 1...4, maxRequestBytes: Router.partitionList
-        ) { request, call in describe(request, for: call) }
-        routes.serve(
-            Kafka.AlterReplicaLogDirs.self, 1...2, maxRequestBytes: Router.partitionList
-        ) { request, call in call.respond(move(request, for: call.caller)) }
-    }
 
-    private func describe(
+    func describeLogDirs(
         _ request: Kafka.DescribeLogDirs.Request, for call: KafkaCall<Kafka.DescribeLogDirs>
     ) {
         let wanted = request.topics.map { topics in
@@ -39,9 +30,9 @@ extension KafkaAdmin {
             })
     }
 
-    private func move(
-        _ request: Kafka.AlterReplicaLogDirs.Request, for caller: Caller
-    ) -> Kafka.AlterReplicaLogDirs.Response {
+    func alterReplicaLogDirs(
+        _ request: Kafka.AlterReplicaLogDirs.Request, for call: KafkaCall<Kafka.AlterReplicaLogDirs>
+    ) {
         typealias Result = Kafka.AlterReplicaLogDirs.Response.Result
         var moves: [LogDirsService.Move] = []
         for directory in request.directories {
@@ -55,7 +46,7 @@ extension KafkaAdmin {
         }
         var refusals: ArraySlice<Failure?>
         do throws(Failure) {
-            refusals = try services.logDirs.begin(moves, bytesPerSecond: 0, for: caller)[...]
+            refusals = try services.logDirs.begin(moves, bytesPerSecond: 0, for: call.caller)[...]
         } catch {
             refusals = ArraySlice(repeating: error, count: moves.count)
         }
@@ -68,7 +59,7 @@ extension KafkaAdmin {
                 response.results.append(Result(name: topic.name, partitions: partitions))
             }
         }
-        return response
+        call.respond(response)
     }
 }
 

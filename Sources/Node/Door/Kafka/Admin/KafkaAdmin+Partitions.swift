@@ -7,42 +7,49 @@ internal import RPC
 
 /// `ElectLeaders`, `AlterPartitionReassignments` and `ListPartitionReassignments`.
 extension KafkaAdmin {
-    func registerPartitions(in routes: inout KafkaRoutes) {
-        routes.answer(Kafka.ElectLeaders.self, 0...2) { request, context in
-            var response = Kafka.ElectLeaders.Response()
-            do throws(Failure) {
-                response.topics = try await elect(request, for: context.caller)
-                await spread.untilAllKnow()
-            } catch {
-                response.error = error.kafkaCode
-                // The first version has room for errors only there.
-                response.topics = (request.topics ?? []).map { topic in
-                    .init(
-                        name: topic.name,
-                        partitions: topic.partitions.map {
-                            .init(partition: $0, error: error.kafkaCode)
-                        })
-                }
+    func electLeaders(
+        _ request: Kafka.ElectLeaders.Request, _ context: KafkaContext
+    ) async -> Kafka.ElectLeaders.Response {
+        var response = Kafka.ElectLeaders.Response()
+        do throws(Failure) {
+            response.topics = try await elect(request, for: context.caller)
+            await spread.untilAllKnow()
+        } catch {
+            response.error = error.kafkaCode
+            // The first version has room for errors only there.
+            response.topics = (request.topics ?? []).map { topic in
+                .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map {
+                        .init(partition: $0, error: error.kafkaCode)
+                    })
             }
-            return response
         }
-        routes.answer(Kafka.AlterPartitionReassignments.self, 0...0) { request, context in
-            var response = Kafka.AlterPartitionReassignments.Response()
-            do throws(Failure) {
-                response.topics = try await reassign(request, for: context.caller)
-                await spread.untilAllKnow()
-            } catch {
-                (response.error, response.errorMessage) = error.kafkaAnswer
-            }
-            return response
+        return response
+    }
+
+    func alterPartitionReassignments(
+        _ request: Kafka.AlterPartitionReassignments.Request, _ context: KafkaContext
+    ) async -> Kafka.AlterPartitionReassignments.Response {
+        var response = Kafka.AlterPartitionReassignments.Response()
+        do throws(Failure) {
+            response.topics = try await reassign(request, for: context.caller)
+            await spread.untilAllKnow()
+        } catch {
+            (response.error, response.errorMessage) = error.kafkaAnswer
         }
-        routes.serve(Kafka.ListPartitionReassignments.self, 0...0) { request, call in
-            do throws(Failure) {
-                let image = try services.cluster.image(for: .describeCluster, of: call.caller)
-                call.respond(.init(topics: reassignments(of: request.topics, in: image)))
-            } catch {
-                call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
-            }
+        return response
+    }
+
+    func listPartitionReassignments(
+        _ request: Kafka.ListPartitionReassignments.Request,
+        for call: KafkaCall<Kafka.ListPartitionReassignments>
+    ) {
+        do throws(Failure) {
+            let image = try services.cluster.image(for: .describeCluster, of: call.caller)
+            call.respond(.init(topics: reassignments(of: request.topics, in: image)))
+        } catch {
+            call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
         }
     }
 
@@ -74,7 +81,7 @@ extension KafkaAdmin {
                 name: topic,
                 partitions: results.map { result in
                     Topic.Partition(
-                        partition: result.partition, error: ErrorCode(answered: result.error),
+                        partition: result.partition, error: ErrorCode(inResponse: result.error),
                         errorMessage: result.errorMessage.isEmpty ? nil : result.errorMessage)
                 })
         }
@@ -93,7 +100,7 @@ extension KafkaAdmin {
         var ends: [WireElectLeadersRequest.LogEnd] = []
         for broker in metadata.brokers.values where !broker.fenced {
             let answer: WireDescribeLogDirsResponse? = try? await spread.peers.client(for: broker)
-                .call("/millrace.v1.Admin/DescribeLogDirs", request, timeout: .seconds(10))
+                .call(MethodPath.describeLogDirs, request, timeout: .seconds(10))
             for replica in answer?.logDirs.flatMap(\.replicas) ?? []
             where !replica.isFuture
                 && partitions.contains(
@@ -141,7 +148,7 @@ extension KafkaAdmin {
                 name: topic,
                 partitions: results.map { result in
                     Topic.Partition(
-                        partition: result.partition, error: ErrorCode(answered: result.error),
+                        partition: result.partition, error: ErrorCode(inResponse: result.error),
                         errorMessage: result.errorMessage.isEmpty ? nil : result.errorMessage)
                 })
         }
@@ -170,13 +177,5 @@ extension KafkaAdmin {
             }
             return moving.isEmpty ? nil : Topic(name: name, partitions: moving)
         }
-    }
-}
-
-extension ErrorCode {
-    /// - Parameter name: what another node has answered; empty if there was no error.
-    fileprivate init?(answered name: String) {
-        if name.isEmpty { return nil }
-        self = ErrorCode(name: name) ?? .unknownServerError
     }
 }

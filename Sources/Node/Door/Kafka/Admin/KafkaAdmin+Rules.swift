@@ -6,42 +6,48 @@ internal import Protocol
 
 /// `DescribeAcls`, `CreateAcls` and `DeleteAcls` (KIP-140).
 extension KafkaAdmin {
-    func registerRules(in routes: inout KafkaRoutes) {
-        routes.answer(Kafka.DescribeAcls.self, 1...3) { request, context in
-            do throws(Failure) {
-                let image = try services.cluster.image(for: .describeACLs, of: context.caller)
-                return .init(image.access.rules.all.filter(request.matches))
-            } catch {
-                return .init(error: error.kafkaCode, errorMessage: error.message)
-            }
+    func describeAcls(
+        _ request: Kafka.DescribeAcls.Request, _ context: KafkaContext
+    ) async -> Kafka.DescribeAcls.Response {
+        do throws(Failure) {
+            let image = try services.cluster.image(for: .describeACLs, of: context.caller)
+            return .init(image.access.rules.all.filter(request.matches))
+        } catch {
+            return .init(error: error.kafkaCode, errorMessage: error.message)
         }
-        routes.answer(Kafka.CreateAcls.self, 1...3) { request, context in
-            let failures = await alterAccess(request.rules, as: .alterACLs, for: context.caller) {
-                rule throws(Failure) in
-                [.rule(try AccessRule(rule), exists: true)]
-            }
-            return .init(
-                results: failures.map { .init(error: $0?.kafkaCode, errorMessage: $0?.message) })
+    }
+
+    func createAcls(
+        _ request: Kafka.CreateAcls.Request, _ context: KafkaContext
+    ) async -> Kafka.CreateAcls.Response {
+        let failures = await alterAccess(request.rules, as: .alterACLs, for: context.caller) {
+            rule throws(Failure) in
+            [.rule(try AccessRule(rule), exists: true)]
         }
-        routes.answer(Kafka.DeleteAcls.self, 1...3) { request, context in
-            let image = try? services.cluster.image(for: .alterACLs, of: context.caller)
-            var rules = image?.access.rules.all ?? []
-            // The first filter that matches a rule deletes it, so that no rule is in the response twice.
-            let found = request.filters.map { filter in
-                defer { rules.removeAll(where: filter.matches) }
-                return rules.filter(filter.matches)
-            }
-            let failures = await alterAccess(found, as: .alterACLs, for: context.caller) {
-                rules throws(Failure) in
-                rules.map { .rule($0, exists: false) }
-            }
-            return .init(
-                filterResults: zip(found, failures).map { rules, failure in
-                    .init(
-                        error: failure?.kafkaCode, errorMessage: failure?.message,
-                        matches: failure == nil ? rules.map { .init($0) } : [])
-                })
+        return .init(
+            results: failures.map { .init(error: $0?.kafkaCode, errorMessage: $0?.message) })
+    }
+
+    func deleteAcls(
+        _ request: Kafka.DeleteAcls.Request, _ context: KafkaContext
+    ) async -> Kafka.DeleteAcls.Response {
+        let image = try? services.cluster.image(for: .alterACLs, of: context.caller)
+        var rules = image?.access.rules.all ?? []
+        // The first filter that matches a rule deletes it, so that no rule is in the response twice.
+        let found = request.filters.map { filter in
+            defer { rules.removeAll(where: filter.matches) }
+            return rules.filter(filter.matches)
         }
+        let failures = await alterAccess(found, as: .alterACLs, for: context.caller) {
+            rules throws(Failure) in
+            rules.map { .rule($0, exists: false) }
+        }
+        return .init(
+            filterResults: zip(found, failures).map { rules, failure in
+                .init(
+                    error: failure?.kafkaCode, errorMessage: failure?.message,
+                    matches: failure == nil ? rules.map { .init($0) } : [])
+            })
     }
 
     /// Has the changes made that each item of a request stands for, and tells for each why they were not.

@@ -40,7 +40,7 @@ extension KafkaAdmin {
         let result = await withCheckedContinuation {
             (done: CheckedContinuation<Result<WireQueueSettings, Failure>, Never>) in
             loop.execute { [request] in
-                queues.configure(
+                services.queues.configure(
                     request,
                     ServiceCall(from: caller, on: loop, mayBePassedOn: true) {
                         done.resume(returning: $0)

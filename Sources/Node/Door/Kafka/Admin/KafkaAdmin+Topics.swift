@@ -4,27 +4,24 @@ internal import HashTreeCollections
 internal import KafkaWire
 internal import Metadata
 internal import Protocol
-internal import RPC
 
 /// `DeleteTopics`, `CreatePartitions`, `DeleteRecords` and `DescribeTopicPartitions`.
 extension KafkaAdmin {
-    func registerTopics(in routes: inout KafkaRoutes) {
-        routes.answer(Kafka.DeleteTopics.self, 1...6) { request, context in
-            let named = request.topicNames.map { Kafka.DeleteTopics.Request.Topic(name: $0) }
-            return await delete(context.version >= 6 ? request.topics : named, for: context.caller)
-        }
-        routes.answer(Kafka.CreatePartitions.self, 0...3) { request, context in
-            await grow(request, for: context.caller)
-        }
-        routes.serve(
-            Kafka.DeleteRecords.self, 0...2, maxRequestBytes: Router.partitionList
-        ) { request, call in deleteRecords(request, for: call) }
-        routes.serve(Kafka.DescribeTopicPartitions.self, 0...0) { request, call in
-            call.respond(
-                .init(to: request, in: metadata) {
-                    services.metadata.visibility(for: call.caller).operations(on: .topic($0))
-                })
-        }
+    func deleteTopics(
+        _ request: Kafka.DeleteTopics.Request, _ context: KafkaContext
+    ) async -> Kafka.DeleteTopics.Response {
+        let named = request.topicNames.map { Kafka.DeleteTopics.Request.Topic(name: $0) }
+        return await delete(context.version >= 6 ? request.topics : named, for: context.caller)
+    }
+
+    func describeTopicPartitions(
+        _ request: Kafka.DescribeTopicPartitions.Request,
+        for call: KafkaCall<Kafka.DescribeTopicPartitions>
+    ) {
+        call.respond(
+            .init(to: request, in: metadata) {
+                services.metadata.visibility(for: call.caller).operations(on: .topic($0))
+            })
     }
 
     private func delete(
@@ -76,9 +73,10 @@ extension KafkaAdmin {
             ? metadata.topic(named: topic.name ?? "") : metadata.topics[topic.topicID]
     }
 
-    private func grow(
-        _ request: Kafka.CreatePartitions.Request, for caller: Caller
+    func createPartitions(
+        _ request: Kafka.CreatePartitions.Request, _ context: KafkaContext
     ) async -> Kafka.CreatePartitions.Response {
+        let caller = context.caller
         var response = Kafka.CreatePartitions.Response()
         let image = metadata
         // Topics that the caller may not describe are left out, so that the sum reveals nothing about them.
@@ -119,7 +117,7 @@ extension KafkaAdmin {
         return response
     }
 
-    private func deleteRecords(
+    func deleteRecords(
         _ request: Kafka.DeleteRecords.Request, for call: KafkaCall<Kafka.DeleteRecords>
     ) {
         typealias Response = Kafka.DeleteRecords.Response

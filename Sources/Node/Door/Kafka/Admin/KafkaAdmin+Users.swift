@@ -7,34 +7,37 @@ internal import NIOCore
 
 /// `DescribeUserScramCredentials` and `AlterUserScramCredentials` (KIP-554).
 extension KafkaAdmin {
-    func registerUsers(in routes: inout KafkaRoutes) {
-        routes.answer(Kafka.DescribeUserScramCredentials.self, 0...0) { request, context in
-            let image: MetadataImage
-            do throws(Failure) {
-                image = try services.cluster.image(for: .describeCluster, of: context.caller)
-            } catch {
-                return .init(error: error.kafkaCode, errorMessage: error.message)
-            }
-            let known = image.access.credentials
-            let named = (request.users ?? []).map(\.name).withoutRepetition { Principal(name: $0) }
-            return .init(
-                results: (named.isEmpty ? known.sorted.map(\.user) : named).map {
-                    .init($0, known[$0])
-                })
+    func describeUserScramCredentials(
+        _ request: Kafka.DescribeUserScramCredentials.Request, _ context: KafkaContext
+    ) async -> Kafka.DescribeUserScramCredentials.Response {
+        let image: MetadataImage
+        do throws(Failure) {
+            image = try services.cluster.image(for: .describeCluster, of: context.caller)
+        } catch {
+            return .init(error: error.kafkaCode, errorMessage: error.message)
         }
-        routes.answer(Kafka.AlterUserScramCredentials.self, 0...0) { request, context in
-            let deletions = Dictionary(grouping: request.deletions) { Principal(name: $0.name) }
-            let additions = Dictionary(grouping: request.additions) { Principal(name: $0.name) }
-            let users = Set(deletions.keys).union(additions.keys).sorted()
-            let failures = await alterAccess(users, as: .alterCluster, for: context.caller) {
-                user throws(Failure) in
-                try changes(of: user.name, deletions[user] ?? [], additions[user] ?? [])
-            }
-            return .init(
-                results: zip(users, failures).map {
-                    .init(user: $0.name, error: $1?.kafkaCode, errorMessage: $1?.message)
-                })
+        let known = image.access.credentials
+        let named = (request.users ?? []).map(\.name).withoutRepetition { Principal(name: $0) }
+        return .init(
+            results: (named.isEmpty ? known.sorted.map(\.user) : named).map {
+                .init($0, known[$0])
+            })
+    }
+
+    func alterUserScramCredentials(
+        _ request: Kafka.AlterUserScramCredentials.Request, _ context: KafkaContext
+    ) async -> Kafka.AlterUserScramCredentials.Response {
+        let deletions = Dictionary(grouping: request.deletions) { Principal(name: $0.name) }
+        let additions = Dictionary(grouping: request.additions) { Principal(name: $0.name) }
+        let users = Set(deletions.keys).union(additions.keys).sorted()
+        let failures = await alterAccess(users, as: .alterCluster, for: context.caller) {
+            user throws(Failure) in
+            try changes(of: user.name, deletions[user] ?? [], additions[user] ?? [])
         }
+        return .init(
+            results: zip(users, failures).map {
+                .init(user: $0.name, error: $1?.kafkaCode, errorMessage: $1?.message)
+            })
     }
 
     private func changes(

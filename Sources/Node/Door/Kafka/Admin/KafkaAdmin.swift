@@ -15,20 +15,9 @@ struct KafkaAdmin: Sendable {
     let services: Services
     let spread: MetadataSpread
     let configuration: NodeConfiguration
-    let queues: QueuesDoor
 
     /// How long the active controller may take.
     private static let patience = Duration.seconds(20)
-
-    func register(in routes: inout KafkaRoutes) {
-        registerTopics(in: &routes)
-        registerPartitions(in: &routes)
-        registerConfigs(in: &routes)
-        registerCluster(in: &routes)
-        registerLogDirs(in: &routes)
-        registerRules(in: &routes)
-        registerUsers(in: &routes)
-    }
 
     var metadata: MetadataImage { services.metadata.metadata.current }
 

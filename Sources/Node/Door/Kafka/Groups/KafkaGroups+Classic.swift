@@ -3,24 +3,12 @@ internal import Essentials
 internal import Groups
 internal import KafkaWire
 internal import NIOCore
-internal import RPC
 
 /// Members that share out the partitions themselves: `JoinGroup`, `SyncGroup`, `Heartbeat` and `LeaveGroup`.
 ///
 /// The first two wait for the other members, which holds no thread.
 extension KafkaGroups {
-    func registerClassic(in routes: inout KafkaRoutes) {
-        routes.serve(
-            Kafka.JoinGroup.self, 0...9, maxRequestBytes: Router.partitionList
-        ) { request, call in join(request, for: call) }
-        routes.serve(
-            Kafka.SyncGroup.self, 0...5, maxRequestBytes: Router.partitionList
-        ) { request, call in sync(request, for: call) }
-        routes.serve(Kafka.Heartbeat.self, 0...4) { request, call in beat(request, for: call) }
-        routes.serve(Kafka.LeaveGroup.self, 0...5) { request, call in leave(request, for: call) }
-    }
-
-    private func join(_ request: Kafka.JoinGroup.Request, for call: KafkaCall<Kafka.JoinGroup>) {
+    func joinGroup(_ request: Kafka.JoinGroup.Request, for call: KafkaCall<Kafka.JoinGroup>) {
         let version = call.version
         let join = ClassicJoin(request, version: version, from: ClientIdentity(call.caller))
         groups.awaitRebalance(
@@ -31,7 +19,7 @@ extension KafkaGroups {
         ) { .classicJoin(join, $0) }
     }
 
-    private func sync(_ request: Kafka.SyncGroup.Request, for call: KafkaCall<Kafka.SyncGroup>) {
+    func syncGroup(_ request: Kafka.SyncGroup.Request, for call: KafkaCall<Kafka.SyncGroup>) {
         let sync = ClassicSync(
             id: ClassicMemberID(
                 group: request.groupID, member: request.memberID,
@@ -46,7 +34,7 @@ extension KafkaGroups {
         ) { .classicSync(sync, $0) }
     }
 
-    private func beat(_ request: Kafka.Heartbeat.Request, for call: KafkaCall<Kafka.Heartbeat>) {
+    func heartbeat(_ request: Kafka.Heartbeat.Request, for call: KafkaCall<Kafka.Heartbeat>) {
         let member = ClassicMemberID(
             group: request.groupID, member: request.memberID, instance: request.groupInstanceID,
             generation: request.generationID)
@@ -57,7 +45,7 @@ extension KafkaGroups {
         }
     }
 
-    private func leave(_ request: Kafka.LeaveGroup.Request, for call: KafkaCall<Kafka.LeaveGroup>) {
+    func leaveGroup(_ request: Kafka.LeaveGroup.Request, for call: KafkaCall<Kafka.LeaveGroup>) {
         typealias Response = Kafka.LeaveGroup.Response
         // The name is looked up for each member. One that is too long is still too long when it is shortened.
         let group = request.groupID.shortened

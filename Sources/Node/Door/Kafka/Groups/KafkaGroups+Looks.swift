@@ -8,39 +8,39 @@ internal import NIOCore
 
 /// What people want to know of groups, and the end of groups that nobody needs.
 extension KafkaGroups {
-    func registerLooks(in routes: inout KafkaRoutes) {
-        routes.serve(Kafka.ListGroups.self, 0...5) { request, call in list(request, for: call) }
-        routes.serve(Kafka.DescribeGroups.self, 0...6) { request, call in
-            let names = request.groupIDs.withoutRepetition { $0 }
-            describe(names, for: call) { descriptions in
-                let hasUnknown = call.version >= 6
-                let groups = zip(names, descriptions).map { name, description in
-                    Kafka.DescribeGroups.Response.Group(
-                        name, description,
-                        operations: request.includeAuthorizedOperations
-                            ? self.groups.visibility(for: call.caller).operations(on: .group(name))
-                            : .min,
-                        hasUnknown: hasUnknown)
-                }
-                return Kafka.DescribeGroups.Response(groups: groups)
+    func describeGroups(
+        _ request: Kafka.DescribeGroups.Request, for call: KafkaCall<Kafka.DescribeGroups>
+    ) {
+        let names = request.groupIDs.withoutRepetition { $0 }
+        describe(names, for: call) { descriptions in
+            let hasUnknown = call.version >= 6
+            let groups = zip(names, descriptions).map { name, description in
+                Kafka.DescribeGroups.Response.Group(
+                    name, description,
+                    operations: request.includeAuthorizedOperations
+                        ? self.groups.visibility(for: call.caller).operations(on: .group(name))
+                        : .min,
+                    hasUnknown: hasUnknown)
             }
+            return Kafka.DescribeGroups.Response(groups: groups)
         }
-        routes.serve(Kafka.ConsumerGroupDescribe.self, 0...1) { request, call in
-            let names = request.groupIDs.withoutRepetition { $0 }
-            describe(names, for: call) { descriptions in
-                let groups = zip(names, descriptions).map { name, description in
-                    Kafka.ConsumerGroupDescribe.Response.Group(
-                        name, description,
-                        operations: request.includeAuthorizedOperations
-                            ? self.groups.visibility(for: call.caller).operations(on: .group(name))
-                            : .min,
-                        in: metadata)
-                }
-                return Kafka.ConsumerGroupDescribe.Response(groups: groups)
+    }
+
+    func consumerGroupDescribe(
+        _ request: Kafka.ConsumerGroupDescribe.Request,
+        for call: KafkaCall<Kafka.ConsumerGroupDescribe>
+    ) {
+        let names = request.groupIDs.withoutRepetition { $0 }
+        describe(names, for: call) { descriptions in
+            let groups = zip(names, descriptions).map { name, description in
+                Kafka.ConsumerGroupDescribe.Response.Group(
+                    name, description,
+                    operations: request.includeAuthorizedOperations
+                        ? self.groups.visibility(for: call.caller).operations(on: .group(name))
+                        : .min,
+                    in: metadata)
             }
-        }
-        routes.serve(Kafka.DeleteGroups.self, 0...2) { request, call in
-            delete(request.groupIDs, for: call)
+            return Kafka.ConsumerGroupDescribe.Response(groups: groups)
         }
     }
 
@@ -69,7 +69,7 @@ extension KafkaGroups {
     }
 
     /// Lists what this broker coordinates: clients ask each of them.
-    private func list(_ request: Kafka.ListGroups.Request, for call: KafkaCall<Kafka.ListGroups>) {
+    func listGroups(_ request: Kafka.ListGroups.Request, for call: KafkaCall<Kafka.ListGroups>) {
         let states = Set(request.statesFilter.map { $0.lowercased() })
         let types = Set(request.typesFilter.map { $0.lowercased() })
         groups.listLocal(
@@ -94,7 +94,10 @@ extension KafkaGroups {
             })
     }
 
-    private func delete(_ names: [String], for call: KafkaCall<Kafka.DeleteGroups>) {
+    func deleteGroups(
+        _ request: Kafka.DeleteGroups.Request, for call: KafkaCall<Kafka.DeleteGroups>
+    ) {
+        let names = request.groupIDs
         let parts: ServiceCall<[Result<GroupAnswer, Failure>]> = call.forService { result in
             call.respond(
                 Kafka.DeleteGroups.Response(

@@ -5,28 +5,12 @@ internal import Groups
 internal import HashTreeCollections
 internal import KafkaWire
 internal import Metadata
-internal import RPC
 
 /// How far groups have read: `OffsetCommit`, `TxnOffsetCommit`, `OffsetFetch` and `OffsetDelete`.
 extension KafkaGroups {
-    func registerOffsets(in routes: inout KafkaRoutes) {
-        routes.serve(
-            Kafka.OffsetCommit.self, 2...10, maxRequestBytes: Router.partitionList
-        ) { request, call in commit(request, for: call) }
-        routes.serve(
-            Kafka.TxnOffsetCommit.self, 0...5, maxRequestBytes: Router.partitionList
-        ) { request, call in commit(request, for: call) }
-        routes.serve(
-            Kafka.OffsetFetch.self, 1...10, maxRequestBytes: Router.partitionList
-        ) { request, call in fetch(request, for: call) }
-        routes.serve(
-            Kafka.OffsetDelete.self, 0...0, maxRequestBytes: Router.partitionList
-        ) { request, call in delete(request, for: call) }
-    }
-
     // MARK: Commit
 
-    private func commit(
+    func offsetCommit(
         _ request: Kafka.OffsetCommit.Request, for call: KafkaCall<Kafka.OffsetCommit>
     ) {
         typealias Response = Kafka.OffsetCommit.Response
@@ -64,7 +48,7 @@ extension KafkaGroups {
         }
     }
 
-    private func commit(
+    func txnOffsetCommit(
         _ request: Kafka.TxnOffsetCommit.Request, for call: KafkaCall<Kafka.TxnOffsetCommit>
     ) {
         typealias Response = Kafka.TxnOffsetCommit.Response
@@ -111,7 +95,7 @@ extension KafkaGroups {
 
     // MARK: Delete
 
-    private func delete(
+    func offsetDelete(
         _ request: Kafka.OffsetDelete.Request, for call: KafkaCall<Kafka.OffsetDelete>
     ) {
         typealias Response = Kafka.OffsetDelete.Response
@@ -149,7 +133,7 @@ extension KafkaGroups {
     // MARK: Fetch
 
     /// Of a group that nobody knows nothing is committed, which is no error.
-    private func fetch(
+    func offsetFetch(
         _ request: Kafka.OffsetFetch.Request, for call: KafkaCall<Kafka.OffsetFetch>
     ) {
         typealias Response = Kafka.OffsetFetch.Response

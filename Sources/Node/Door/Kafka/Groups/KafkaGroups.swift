@@ -4,7 +4,6 @@ internal import Groups
 internal import KafkaWire
 internal import Metadata
 internal import NIOCore
-internal import RPC
 
 /// Consumer groups: members, and how far groups have read.
 ///
@@ -14,15 +13,6 @@ internal import RPC
 struct KafkaGroups: Sendable {
     let groups: GroupService
     let transactions: TransactionService
-
-    func register(in routes: inout KafkaRoutes) {
-        registerClassic(in: &routes)
-        registerOffsets(in: &routes)
-        registerLooks(in: &routes)
-        routes.serve(
-            Kafka.ConsumerGroupHeartbeat.self, 0...1, maxRequestBytes: Router.partitionList
-        ) { request, call in heartbeat(request, for: call) }
-    }
 
     var metadata: MetadataImage { groups.metadata.current }
 
@@ -40,7 +30,7 @@ struct KafkaGroups: Sendable {
 
     // MARK: Members that the coordinator gives partitions (KIP-848)
 
-    private func heartbeat(
+    func consumerGroupHeartbeat(
         _ request: Kafka.ConsumerGroupHeartbeat.Request,
         for call: KafkaCall<Kafka.ConsumerGroupHeartbeat>
     ) {

@@ -35,7 +35,7 @@ struct KafkaShareGroups: Sendable {
         var types: [Int8]
     }
 
-    let queues: QueuesDoor
+    let service: ShareGroupService
     private let members = KafkaShareMembers<Member> { member in
         member.topics.reduce(48 * (member.told?.count ?? 0)) { $0 + $1.footprint }
     }
@@ -44,17 +44,13 @@ struct KafkaShareGroups: Sendable {
     /// The most topics of a member, and partitions of a session.
     private static let maxCount = 1_000
 
-    func register(in routes: inout KafkaRoutes) {
-        routes.serve(Kafka.ShareGroupHeartbeat.self, 1...1) { request, call in
-            do throws(Failure) {
-                call.respond(try heartbeat(request, for: call))
-            } catch {
-                call.respond(.init(error: error.groupCode, errorMessage: error.message))
-            }
-        }
-        routes.serve(Kafka.ShareFetch.self, 1...2) { request, call in fetch(request, for: call) }
-        routes.serve(Kafka.ShareAcknowledge.self, 1...2) { request, call in
-            acknowledge(request, for: call)
+    func shareGroupHeartbeat(
+        _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
+    ) {
+        do throws(Failure) {
+            call.respond(try heartbeat(request, for: call))
+        } catch {
+            call.respond(.init(error: error.groupCode, errorMessage: error.message))
         }
     }
 
@@ -63,7 +59,7 @@ struct KafkaShareGroups: Sendable {
         of caller: Caller
     ) throws(Failure) -> (String, String) {
         let (group, member) = (group ?? "", member ?? "")
-        try queues.service.authorize(GroupAccess(operation, group), of: caller)
+        try service.authorize(GroupAccess(operation, group), of: caller)
         try checkGroupName(group)
         try checkMemberNames(member)
         return (group, member)
@@ -85,9 +81,9 @@ struct KafkaShareGroups: Sendable {
                 .invalidRequest,
                 "a worker reads at most \(Self.maxCount) topics, with names that topics can have")
         }
-        try queues.service.authorize(
+        try service.authorize(
             GroupAccess(.participate, group, topics: topics ?? []), of: call.caller)
-        let (image, visibility) = (queues.image, queues.service.visibility(for: call.caller))
+        let (image, visibility) = (service.image, service.visibility(for: call.caller))
         return try members.update(.init(group: group, member: id), now: call.eventLoop.now) {
             known throws(Failure) in
             var response = Kafka.ShareGroupHeartbeat.Response(
@@ -161,7 +157,7 @@ struct KafkaShareGroups: Sendable {
         for call: ServiceCall<some Sendable>,
         then next: @escaping ([TopicPartition: Failure]) -> Void
     ) {
-        let image = queues.image
+        let image = service.image
         var request = WireAcknowledgeRequest.with { ($0.group, $0.worker) = (group, member) }
         request.left = left.sorted().compactMap { id in
             image.topics[id.topic].map { topic in
@@ -173,7 +169,7 @@ struct KafkaShareGroups: Sendable {
         let verdicts: [Int8: WireVerdict] = [1: .accept, 2: .release, 3: .reject, 4: .renew]
         for said in all {
             let topic: String
-            switch queues.service.topic(said.partition.topic, in: image, for: call.caller) {
+            switch service.topic(said.partition.topic, in: image, for: call.caller) {
             case .success(let found): topic = found.name
             case .failure(let error):
                 refusals[said.partition] = error
@@ -182,7 +178,7 @@ struct KafkaShareGroups: Sendable {
             guard said.first >= 0, said.last >= said.first, said.last - said.first < Int32.max,
                 said.types.count == 1 || Int64(said.types.count) == said.last - said.first + 1,
                 said.types.allSatisfy({ (0...4).contains($0) }),
-                partitions.count + said.types.count <= 10_000
+                partitions.count + said.types.count <= ShareGroupService.maxCount
             else {
                 refusals[said.partition] = Failure(
                     .invalidRequest, "an acknowledgement makes no sense")
@@ -201,7 +197,7 @@ struct KafkaShareGroups: Sendable {
             }
         }
         guard !partitions.isEmpty || !left.isEmpty else { return next(refusals) }
-        queues.acknowledge(
+        service.acknowledge(
             request,
             call.part(mayBePassedOn: true) { result in
                 switch result {
@@ -217,7 +213,7 @@ struct KafkaShareGroups: Sendable {
             })
     }
 
-    private func acknowledge(
+    func shareAcknowledge(
         _ request: Kafka.ShareAcknowledge.Request, for call: KafkaCall<Kafka.ShareAcknowledge>
     ) {
         typealias Response = Kafka.ShareAcknowledge.Response
@@ -265,7 +261,7 @@ struct KafkaShareGroups: Sendable {
 
     // MARK: Fetching
 
-    private func fetch(_ request: Kafka.ShareFetch.Request, for call: KafkaCall<Kafka.ShareFetch>) {
+    func shareFetch(_ request: Kafka.ShareFetch.Request, for call: KafkaCall<Kafka.ShareFetch>) {
         let answered: ServiceCall<ShareAnswer> = call.forWaitingService { result in
             switch result {
             case .success(let answer): call.respond(answer.response)
@@ -319,11 +315,11 @@ struct KafkaShareGroups: Sendable {
         _ request: WireAcquireRequest, from wanted: Set<TopicPartition>, into begun: ShareAnswer,
         _ call: ServiceCall<ShareAnswer>
     ) {
-        let image = queues.image
+        let image = service.image
         var (request, answer, asked) = (request, begun, [TopicPartition]())
         for id in wanted.sorted() {
             let topic: TopicImage
-            switch queues.service.topic(id.topic, in: image, for: call.caller) {
+            switch service.topic(id.topic, in: image, for: call.caller) {
             case .success(let found): topic = found
             case .failure(let error):
                 (answer[id].error, answer[id].errorMessage) = error.kafkaAnswer
@@ -338,7 +334,7 @@ struct KafkaShareGroups: Sendable {
                 .with { ($0.topic, $0.partition) = (topic.name, id.partition) })
         }
         guard !asked.isEmpty else { return call.succeed(answer) }
-        queues.acquire(
+        service.acquire(
             request,
             call.part(mayBePassedOn: true) { result in
                 switch result {

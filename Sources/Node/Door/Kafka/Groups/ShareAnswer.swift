@@ -1,5 +1,4 @@
 internal import Essentials
-internal import FoundationEssentials
 internal import HashTreeCollections
 internal import KafkaWire
 internal import Metadata
@@ -32,9 +31,9 @@ struct ShareAnswer: Sendable {
             {
                 let record = rest.removeFirst().record
                 batch.append(
-                    key: record.key.stored, value: record.value.stored,
+                    key: record.key.storedBytes, value: record.value.storedBytes,
                     headers: record.headers.map {
-                        RecordHeader(name: $0.name, value: $0.value.stored)
+                        RecordHeader(name: $0.name, value: $0.value.storedBytes)
                     },
                     timestamp: record.timestamp)
             }
@@ -61,16 +60,5 @@ struct ShareAnswer: Sendable {
                     topicID: topic,
                     partitions: numbers.map { self[TopicPartition(topic: topic, partition: $0)] })
             })
-    }
-}
-
-extension WirePayload {
-    /// The bytes of a payload that a broker has made; `nil` if there is none.
-    fileprivate var stored: ByteBuffer? {
-        switch form {
-        case .text(let text)?: ByteBuffer(string: text)
-        case .bytes(let bytes)?: ByteBuffer(bytes: bytes)
-        case .json?, nil: nil
-        }
     }
 }

@@ -3,7 +3,7 @@ extension Sequence {
     ///
     /// A request of a few bytes would else have an answer of any length, by naming the same thing often. Clients that
     /// do so get one answer for it.
-    func withoutRepetition<Key: Hashable>(by key: (Element) -> Key) -> [Element] {
+    package func withoutRepetition<Key: Hashable>(by key: (Element) -> Key) -> [Element] {
         var known: Set<Key> = []
         return filter { known.insert(key($0)).inserted }
     }

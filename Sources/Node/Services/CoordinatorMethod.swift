@@ -35,14 +35,6 @@ struct CoordinatorMethod<
         return method
     }
 
-    func register(in router: inout Router) {
-        router.serve(path, maxRequestBytes: maxRequestBytes) { call throws(Failure) in
-            let request = try call.decode(Request.self)
-            call.idleTime = maxWait(request)
-            self(request, call.answering { $0 })
-        }
-    }
-
     /// On the caller's event loop.
     func callAsFunction(_ request: Request, _ whole: ServiceCall<Response>) {
         let call: ServiceCall<Response> = whole.converting { response in
