@@ -1,33 +1,33 @@
 import Glibc
 import Storage
 
-/// Starting other processes and learning of their end.
+/// Spawns child processes and waits for them to exit.
 enum ChildProcess {
-    /// How a process ended.
+    /// The exit status of a process.
     struct Exit: Sendable, Hashable, CustomStringConvertible {
-        /// As `waitpid` reports it.
+        /// The raw status from `waitpid`.
         var status: Int32
 
         var signal: Int32? { status & 0x7f == 0 ? nil : status & 0x7f }
         var code: Int32? { signal == nil ? (status >> 8) & 0xff : nil }
 
         var description: String {
-            guard let signal else { return "ended with exit code \(code ?? 0)" }
+            guard let signal else { return "exited with code \(code ?? 0)" }
             let names = [
                 SIGABRT: "SIGABRT", SIGBUS: "SIGBUS", SIGFPE: "SIGFPE", SIGHUP: "SIGHUP",
                 SIGILL: "SIGILL", SIGINT: "SIGINT", SIGKILL: "SIGKILL", SIGSEGV: "SIGSEGV",
                 SIGTERM: "SIGTERM", SIGTRAP: "SIGTRAP",
             ]
-            return "was ended by signal \(signal)" + (names[signal].map { " (\($0))" } ?? "")
+            return "was terminated by signal \(signal)" + (names[signal].map { " (\($0))" } ?? "")
         }
     }
 
-    /// The file descriptor at which a child finds the read end of its parent's pipe.
+    /// The file descriptor at which a child inherits the read end of its parent's pipe.
     static let parentPipe: Int32 = 3
 
-    /// Starts a process in a group of its own, so that Ctrl-C reaches the parent alone.
+    /// Spawns a process in its own process group, so that Ctrl-C reaches only the parent.
     ///
-    /// Its standard output and error are appended to `logPath`.
+    /// The child's standard output and standard error are appended to `logPath`.
     static func spawn(
         executable: String, arguments: [String], logPath: String, pipe: Int32
     ) throws(CommandFailure) -> pid_t {
@@ -66,7 +66,9 @@ enum ChildProcess {
         return pid
     }
 
-    /// Calls `onExit` on a thread of its own when the child `pid` has ended; to be called once a child.
+    /// Calls `onExit` on a dedicated thread when the child `pid` exits.
+    ///
+    /// Call this once per child.
     static func watch(_ pid: pid_t, onExit: @escaping @Sendable (Exit) -> Void) {
         SystemThread.detach(name: "child-process") {
             var status: Int32 = 0
@@ -75,13 +77,13 @@ enum ChildProcess {
         }
     }
 
-    /// A path at which this very program can be started again.
+    /// Returns a path from which the running executable can be started again.
     static func ownExecutable() -> String {
         var bytes = [CChar](repeating: 0, count: 4_096)
         let count = readlink("/proc/self/exe", &bytes, bytes.count)
         guard count > 0 else { return "/proc/self/exe" }
         let path = String(decoding: bytes[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        // If the program was rebuilt since it started, its old file is no longer at its path.
+        // If the executable was rebuilt since it started, the original file is no longer at its path.
         return access(path, X_OK) == 0 ? path : "/proc/self/exe"
     }
 }

@@ -2,33 +2,31 @@ import Glibc
 import Storage
 import Synchronization
 
-/// SIGINT and SIGTERM for the client commands, which end well: flush, report, exit.
+/// Handles SIGINT and SIGTERM for client commands, so that they can flush and report before exiting.
 ///
-/// The first signal is noted, and the command has a second to end by itself; the second signal ends the
-/// process at once.
+/// After the first signal, the command has one second to finish. A second signal exits immediately.
 enum Interruption {
-    /// Both ends of a pipe that a signal writes to, so that `poll` can wait for it.
+    /// A self-pipe that the signal handler writes to, so that `poll` can wait for a signal.
     private static let pipe = makePipe()
     private static let count = Atomic<Int>(0)
     private static let first = Atomic<Int32>(SIGINT)
-    /// Microseconds from the first signal to the end.
+    /// The grace period after the first signal, in microseconds.
     private static let grace: UInt32 = 1_000_000
 
     static var isRequested: Bool { count.load(ordering: .acquiring) > 0 }
 
-    /// The exit code that a shell reports for a process that the signal has ended: 130 for Ctrl-C.
+    /// The conventional exit status for the signal: 130 for Ctrl-C.
     static var exitCode: Int32 { 128 + first.load(ordering: .relaxed) }
 
-    /// Becomes readable with the first signal.
+    /// A file descriptor that becomes readable at the first signal.
     static var descriptor: Int32 { pipe.reader }
 
-    /// Takes over both signals, and ignores SIGPIPE: a closed pipe is then an error of `write`.
+    /// Installs the handlers, and ignores SIGPIPE so that writing to a closed pipe returns an error.
     ///
-    /// - Parameter lastWords: called on a thread of its own before the process is ended because the
-    ///   command did not end by itself.
+    /// - Parameter beforeForcedExit: Called on a dedicated thread if the command outlasts the grace period.
     static func listen(lastWords: @escaping @Sendable () -> Void = {}) {
         signal(SIGPIPE, SIG_IGN)
-        guard pipe.writer >= 0 else { return }  // This makes the pipe before a signal can need it.
+        guard pipe.writer >= 0 else { return }  // Creates the pipe before a signal can arrive.
         var action = sigaction()
         action.__sigaction_handler.sa_handler = { Interruption.signalled($0) }
         sigaction(SIGINT, &action, nil)
@@ -40,7 +38,7 @@ enum Interruption {
         }
     }
 
-    /// Runs `body` on a thread of its own at the first signal.
+    /// Runs `body` on a dedicated thread at the first signal.
     static func onRequest(_ body: @escaping @Sendable () -> Void) {
         SystemThread.detach(name: "signals") {
             var poll = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
@@ -49,7 +47,7 @@ enum Interruption {
         }
     }
 
-    /// In a signal handler: atomic values, `write` and `_exit` only.
+    /// Runs in the signal handler, so it may use only atomics, `write` and `_exit`.
     private static func signalled(_ number: Int32) {
         if count.load(ordering: .relaxed) == 0 { first.store(number, ordering: .relaxed) }
         if count.add(1, ordering: .acquiringAndReleasing).newValue > 1 { _exit(exitCode) }

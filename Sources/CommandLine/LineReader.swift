@@ -1,18 +1,18 @@
 import Glibc
 
-/// Splits what a descriptor gives into lines, in large reads and without a string a line.
+/// Splits the input of a file descriptor into lines, using large reads and no allocation per line.
 ///
-/// `fill`, then `next` until it has no more; again until `fill` is false. A line ends before its line
-/// feed, or another separator; the last one may go without.
+/// Call `fill`, then `next` until it returns `nil`, and repeat until `fill` returns `false`. Lines exclude their
+/// separator, which is optional after the last line.
 struct LineReader {
     private let descriptor: Int32
-    /// Without one, all of the input is one line.
+    /// If empty, the whole input is one line.
     private let separator: [UInt8]
     private var bytes: [UInt8]
-    /// What has been read and not yet given out.
+    /// The range of buffered bytes that have not been returned yet.
     private var start = 0
     private var end = 0
-    /// No separator begins before this.
+    /// No separator starts before this index.
     private var searched = 0
     private var isAtEnd = false
 
@@ -22,7 +22,7 @@ struct LineReader {
         bytes = [UInt8](repeating: 0, count: chunk)
     }
 
-    /// Reads more; false at the end of input, or when the user wants to stop.
+    /// Reads more input, and returns `false` at the end of the input or after an interrupt.
     mutating func fill() throws(CommandFailure) -> Bool {
         if isAtEnd { return false }
         if start > 0 {
@@ -34,8 +34,7 @@ struct LineReader {
             start = 0
         }
         if end == bytes.count {
-            // One line is larger than the buffer. The broker limits the size of a record; this limit only
-            // protects this process.
+            // One line exceeds the buffer. This limit only protects the process; the broker limits the record size.
             guard bytes.count < 1 << 30 else {
                 throw CommandFailure("a line of the input is longer than 1 GiB")
             }
@@ -63,10 +62,10 @@ struct LineReader {
         }
     }
 
-    /// The next line; `nil` when more has to be read first.
+    /// Returns the range of the next line, or `nil` if `fill` must be called first.
     mutating func next() -> Range<Int>? {
         guard let found = findSeparator() else {
-            // A part of one may be there already.
+            // The buffer may end with a partial separator.
             searched = max(searched, end - max(separator.count - 1, 0))
             guard isAtEnd, start < end else { return nil }
             defer { start = end }
@@ -102,7 +101,7 @@ struct LineReader {
         try bytes.withUnsafeBytes { try body(UnsafeRawBufferPointer(rebasing: $0[line])) }
     }
 
-    /// Waits for input or for a signal; false for a signal.
+    /// Waits for input, and returns `false` if interrupted.
     private func waitForInput() -> Bool {
         var polls = [
             pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0),

@@ -5,9 +5,9 @@ import Logging
 import Node
 import Telemetry
 
-/// Writes each message of a node as one line on standard error.
+/// Writes each log message of a node as one line to standard error.
 ///
-/// As text that is time, level, node, message, then metadata; as JSON an object of the same.
+/// The text format is time, level, node, message and metadata. The JSON format is an object with the same fields.
 struct NodeLogHandler: LogHandler {
     var metadata: Logger.Metadata = [:] {
         didSet { part = metadata[Logger.partKey].flatMap { LogLevels.Part(rawValue: "\($0)") } }
@@ -18,7 +18,7 @@ struct NodeLogHandler: LogHandler {
     private let thresholds: LogThresholds
     private let counts: LogCounts
     private var part: LogLevels.Part?
-    /// What somebody has set for this logger alone.
+    /// The level override of this logger, if any.
     private var ownLevel: Logger.Level?
 
     init(
@@ -65,7 +65,7 @@ struct NodeLogHandler: LogHandler {
                 }
             line += needsQuotes ? " \(key)=\(value.debugDescription)" : " \(key)=\(value)"
         }
-        // A line break inside a message would look like a message of its own.
+        // A line break would make one message look like two.
         return line.contains { $0.isNewline }
             ? line.split { $0.isNewline }.joined(separator: " ") : line
     }
@@ -77,7 +77,7 @@ struct NodeLogHandler: LogHandler {
             ("time", time), ("level", event.level.rawValue), ("node", label),
             ("message", "\(event.message)"),
         ]
-        // Parsers lose or refuse a repeated name, so a key that collides gets an underscore.
+        // JSON parsers drop or reject duplicate keys, so a colliding key gets an underscore suffix.
         let names = Set(own.map(\.0))
         let others = metadata.map { (names.contains($0.key) ? $0.key + "_" : $0.key, $0.value) }
         let members = (own + others).map { "\(jsonString($0)):\(jsonString($1))" }
@@ -85,10 +85,11 @@ struct NodeLogHandler: LogHandler {
     }
 }
 
-/// Counts the messages that somebody should look at, so that an alert can tell of them.
+/// Counts log messages at warning level and above, for alerting.
 struct LogCounts: Sendable {
     private static let messages = Metric.counter(
-        "millrace_log_messages_total", "Messages that were logged, by level, from warning on.")
+        "millrace_log_messages_total", "Log messages at warning level or above, by level."
+    )
 
     private let warnings: Counter
     private let errors: Counter

@@ -4,22 +4,22 @@ import Essentials
 import Glibc
 import Metadata
 
-/// The one executable: every role of a cluster, and every command of its operators.
+/// The root command of the `millrace` executable, which runs all nodes and tools.
 struct RootCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "millrace",
-        abstract: "A distributed commit log: Raft controllers, brokers, and HTTP/2 clients.",
+        abstract: "A Kafka-compatible distributed commit log.",
         version: "millrace \(Release.version), for metadata.version "
             + "\(MetadataFeatures.supported.lowerBound) to \(MetadataFeatures.supported.upperBound)",
         groupedSubcommands: [
             CommandGroup(
-                name: "Run",
+                name: "Server",
                 subcommands: [
                     DevCommand.self, ControllerCommand.self, BrokerCommand.self,
                     StorageCommand.self, ConfigCommand.self,
                 ]),
             CommandGroup(
-                name: "Use",
+                name: "Client and admin",
                 subcommands: [
                     TopicCommand.self, PartitionCommand.self, ProduceCommand.self,
                     ConsumeCommand.self, SearchCommand.self,
@@ -28,12 +28,12 @@ struct RootCommand: AsyncParsableCommand {
                     ClusterCommand.self, LogCommand.self, BenchCommand.self,
                 ]),
             CommandGroup(
-                name: "Protect",
+                name: "Security",
                 subcommands: [UserCommand.self, ACLCommand.self, QuotaCommand.self]),
         ])
 }
 
-/// The whole command that was likely meant where a word names no subcommand.
+/// Returns the closest valid command if an argument is a misspelled subcommand.
 private func nearestCommand(
     to typed: ArraySlice<String>, below command: any ParsableCommand.Type
 ) -> String? {
@@ -50,7 +50,7 @@ private func nearestCommand(
     return nearest(to: word, among: names).map { "\(own) \($0)" }
 }
 
-/// Exit codes: 0 done, 1 failed, 2 bad usage.
+/// The entry point, which exits with 0 on success, 1 on failure and 2 on a usage error.
 @main
 enum Main {
     static func main() async {
@@ -69,9 +69,9 @@ enum Main {
         exit(StandardOutput.finish(0))
     }
 
-    /// Prints what went wrong, or the help that was asked for; the exit code.
+    /// Prints an error or the requested help, and returns the exit status.
     ///
-    /// - Parameter isParsed: whether the command had begun, so that its usage is not known here.
+    /// - Parameter isParsed: Whether the command had started running, in which case its usage is not available here.
     private static func report(_ error: any Error, isParsed: Bool) -> Int32 {
         let code = RootCommand.exitCode(for: error)
         if code == .success {
@@ -92,7 +92,7 @@ enum Main {
     }
 }
 
-/// Why a command failed, as one line that says what to do.
+/// A command's failure, as one line that says what to do next.
 struct CommandFailure: Error, CustomStringConvertible {
     var description: String
 
@@ -101,7 +101,7 @@ struct CommandFailure: Error, CustomStringConvertible {
     }
 }
 
-/// Writes a line to standard error, in one call so that lines of several threads stay whole.
+/// Writes a line to standard error in one call, so that lines from different threads do not interleave.
 func printError(_ line: String) {
     _ = writeAll(Array((line + "\n").utf8), to: STDERR_FILENO)
 }

@@ -8,26 +8,26 @@ import Node
 import Storage
 import Telemetry
 
-/// What runs in a `millrace controller` or `millrace broker`.
+/// A controller or broker, as run by `NodeProcess`.
 protocol Node: AnyObject, Sendable {
-    /// Called when the running node can't do its work any more; set before `start`.
+    /// Called when the running node hits a fatal error; must be set before `start`.
     var onFailure: (@Sendable (any Error) -> Void)? { get set }
     func start() async throws
     func stop() async
 }
 
-/// The life of a process with one node: check, start, say so, run until told to stop.
+/// The lifecycle of a node process: preflight checks, startup, readiness notification and shutdown.
 struct NodeProcess {
     let configuration: NodeConfiguration
-    /// The options it was started with, to be shown in messages.
+    /// The command-line options, for messages that suggest a command.
     let options: NodeOptions
-    /// See `StopRequests.listen`.
+    /// A pipe that reaches end-of-file when the parent process exits.
     let parentPipe: Int32?
 
     private enum Event: Sendable {
         case started
         case failed(any Error)
-        /// The node failed while it started or ran, because a disk or the metadata is broken.
+        /// A fatal disk or metadata error occurred during or after startup.
         case broke(any Error)
         case stop(reason: String)
     }
@@ -37,7 +37,7 @@ struct NodeProcess {
     ) async throws {
         let (events, continuation) = AsyncStream.makeStream(of: Event.self)
         let metrics = MetricsRegistry()
-        // So that libraries are measured, too.
+        // Also collect the metrics that libraries emit through swift-metrics.
         MetricsSystem.bootstrap(metrics)
         let thresholds = LogThresholds(configuration.logLevels)
         let logger = makeLogger(thresholds, LogCounts(metrics))
@@ -69,7 +69,7 @@ struct NodeProcess {
             case .broke(let error):
                 starting.cancel()
                 await node.stop()
-                throw CommandFailure("\(name) had to stop: \(oneLine(error))")
+                throw CommandFailure("\(name) stopped after a fatal error: \(oneLine(error))")
             case .stop(let reason):
                 ServiceManager.notify("STOPPING=1")
                 logger.info("stopping", metadata: ["reason": "\(reason)"])
@@ -115,7 +115,7 @@ struct NodeProcess {
                 try MetaProperties.verifyWritable(directory)
             } catch {
                 guard case .notFormatted = error else { throw CommandFailure("\(error)") }
-                // If the role was not configured, only the command that was typed says what this node is.
+                // If only the subcommand implied the role, the suggested command must set it explicitly.
                 let role = "process.roles=\(configuration.role.rawValue)"
                 let isImplied =
                     configuration.origins["process.roles"] == .commandLine(argument: role)
@@ -124,35 +124,35 @@ struct NodeProcess {
                     "\(directory) is not formatted; run `millrace storage format"
                         + options.asTyped + (isImplied ? " --set \(role)" : "")
                         + (configuration.role == .controller ? " --no-initial-controllers" : "")
-                        + " --cluster-id ID` first, with the id of the cluster"
+                        + " --cluster-id ID` first, with the cluster's ID"
                         + (configuration.role == .controller
-                            ? " (or with --standalone, if this controller begins a new one)" : ""))
+                            ? " (or with --standalone, to bootstrap a new cluster)" : ""))
             }
         }
     }
 
-    /// Finds a taken port before anything else is started, while the message can be short.
+    /// Checks for ports in use before anything starts, so that the error is short and clear.
     private func checkPort() throws(CommandFailure) {
         let endpoints = configuration.listeners.map(\.endpoint)
         guard let listener = endpoints.first(where: { $0.port > 0 && PortProbe.isTaken($0) }) else {
             return
         }
         throw CommandFailure(
-            "port \(listener.port) is taken by another process; stop that one, "
+            "port \(listener.port) is already in use; stop the process that uses it, "
                 + "or set listeners to another port")
     }
 
     private func oneLine(_ error: any Error) -> String {
         if let error = error as? IOError, error.errnoCode == EADDRINUSE {
-            return "its port \(configuration.listener.port) is taken by another process"
+            return "port \(configuration.listener.port) is already in use"
         }
         return "\(error)".split { $0.isNewline }.joined(separator: " ")
     }
 }
 
-/// Asks the system whether a port can be listened on.
+/// Checks whether a port is available.
 enum PortProbe {
-    /// Whether another process listens on this address; `false` where that can't be told.
+    /// Returns whether another process is listening on this address, or `false` if that can't be determined.
     static func isTaken(_ endpoint: Endpoint) -> Bool {
         guard
             let address = try? SocketAddress.makeAddressResolvingHost(
@@ -162,14 +162,14 @@ enum PortProbe {
         let descriptor = socket(family, Int32(SOCK_STREAM.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
-        // A server sets this option too, so connections that linger from an earlier process do not count.
+        // The server sets this option too, so connections in TIME_WAIT do not count.
         var yes: Int32 = 1
         setsockopt(
             descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
         let result = address.withSockAddr { pointer, size in
             bind(descriptor, pointer, socklen_t(size))
         }
-        // Binding alone succeeds next to a listener that also reuses addresses on some systems.
+        // On some systems, `bind` succeeds beside a listener that also sets SO_REUSEADDR, and only `listen` fails.
         return result != 0 ? errno == EADDRINUSE : listen(descriptor, 1) != 0
     }
 }

@@ -1,10 +1,10 @@
 import Glibc
 
-/// Tells systemd how far a node is, if that has started it with `Type=notify` (sd_notify(3)).
+/// Reports a node's state to systemd, for units with `Type=notify` (sd_notify(3)).
 enum ServiceManager {
     /// - Parameters:
-    ///   - state: such as `READY=1`.
-    ///   - name: of the socket at which systemd listens.
+    ///   - state: The notification, such as `READY=1`.
+    ///   - name: The path of systemd's notification socket.
     static func notify(_ state: String, at name: String? = processEnvironment()["NOTIFY_SOCKET"]) {
         var path = Array((name ?? "").utf8)
         var address = sockaddr_un()

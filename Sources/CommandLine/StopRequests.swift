@@ -1,30 +1,28 @@
 import Glibc
 import Storage
 
-/// The requests of the outside world that this process end, and the signals that a node survives.
+/// Handles the signals that shut down a node, and those that it ignores.
 ///
-/// A handler only writes to a pipe, whose other end a thread reads that does nothing else: so a second
-/// SIGTERM or SIGINT ends the process at once, whatever the rest of it is doing. (Blocking the signals
-/// for `sigwait` is not enough: the first thread of a Swift program with an asynchronous `main` waits in
-/// `sigsuspend`, which lets them through.)
+/// The handler only writes to a pipe that a dedicated thread reads, so a second SIGTERM or SIGINT exits immediately,
+/// whatever the rest of the process is doing. Blocking the signals for `sigwait` would not work: with an async `main`,
+/// the main thread waits in `sigsuspend`, which unblocks them.
 ///
-/// SIGHUP ends a process in order whose terminal was closed. Otherwise it is ignored, as SIGUSR1 and
-/// SIGUSR2 are: scripts send them to have a log or settings read again, which nodes never need.
+/// SIGHUP triggers a graceful shutdown if the terminal was closed. Otherwise it is ignored, like SIGUSR1 and SIGUSR2:
+/// scripts send these to reopen logs or reload configuration, which nodes never need.
 enum StopRequests {
-    /// Starts listening; to be called once.
+    /// Installs the signal handlers; must be called only once.
     ///
     /// - Parameters:
-    ///   - parentPipe: a pipe whose other end the parent holds: its end of file means that the parent is
-    ///     gone.
-    ///   - onIgnored: called with the name of a signal that is ignored.
-    ///   - onStop: called with the reason, on a thread of its own; perhaps more than once.
+    ///   - parentPipe: A pipe that reaches end-of-file when the parent process exits.
+    ///   - onIgnored: Called with the name of an ignored signal.
+    ///   - onStop: Called with the reason on a dedicated thread, possibly more than once.
     static func listen(
         parentPipe: Int32? = nil, onIgnored: @escaping @Sendable (_ signal: String) -> Void,
         onStop: @escaping @Sendable (_ reason: String) -> Void
     ) {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else {
-            printError("millrace: can't make a pipe: \(systemMessage(errno))")
+            printError("millrace: can't create a pipe: \(systemMessage(errno))")
             _exit(1)
         }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -36,7 +34,7 @@ enum StopRequests {
             while let number = nextByte(from: input).map(Int32.init) {
                 switch number {
                 case SIGHUP:
-                    // The system sends this signal before it closes the terminal.
+                    // The kernel sends SIGHUP before it closes the terminal.
                     usleep(100_000)
                     if hadTerminal, !hasTerminal() {
                         onStop("its terminal was closed")
@@ -46,7 +44,8 @@ enum StopRequests {
                 case SIGUSR1: onIgnored("SIGUSR1")
                 case SIGUSR2: onIgnored("SIGUSR2")
                 case _ where isStopping:
-                    printError("millrace: signal \(number) again, ending at once")
+                    printError(
+                        "millrace: received signal \(number) during shutdown; exiting immediately")
                     _exit(1)
                 default:
                     isStopping = true
@@ -54,29 +53,28 @@ enum StopRequests {
                 }
             }
         }
-        // These signals are handled even if the shell had them ignored, as it does with SIGINT for
-        // background jobs.
+        // Handle these even if they were inherited as ignored, as SIGINT is for a shell's background jobs.
         for number in [SIGTERM, SIGINT, SIGUSR1, SIGUSR2] { signal(number, handleSignal) }
-        // SIGHUP stays ignored if it was: `nohup` sets that on purpose.
+        // An inherited ignored SIGHUP stays ignored, because `nohup` sets that deliberately.
         if !isIgnored(SIGHUP) { signal(SIGHUP, handleSignal) }
-        // Writing to a closed pipe, or a file that is too large, then fails with an error and does not end the process.
+        // Make writes to a closed pipe or beyond the file size limit return errors instead of killing the process.
         for number in [SIGPIPE, SIGXFSZ] { signal(number, SIG_IGN) }
 
         guard let parentPipe else { return }
         _ = fcntl(parentPipe, F_SETFD, FD_CLOEXEC)
         SystemThread.detach(name: "parent-watch") {
             while nextByte(from: parentPipe) != nil {}
-            onStop("its parent ended")
-            // The parent that would end this process after a while is gone, so the process ends itself.
+            onStop("its parent process exited")
+            // No parent is left to kill this process if the shutdown hangs, so enforce the timeout here.
             sleep(parentGoneGrace)
             _exit(1)
         }
     }
 
-    /// Seconds for a clean end after the parent has gone.
+    /// The seconds allowed for a graceful shutdown after the parent has exited.
     private static let parentGoneGrace: UInt32 = 2
 
-    /// Whether this process belongs to a terminal that still exists.
+    /// Returns whether this process still has a controlling terminal.
     private static func hasTerminal() -> Bool {
         let descriptor = open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
@@ -87,7 +85,7 @@ enum StopRequests {
     private static func isIgnored(_ number: Int32) -> Bool {
         var action = sigaction()
         sigaction(number, nil, &action)
-        // Functions can't be compared, and this one is an address that no function has.
+        // Function pointers are not `Equatable`, and SIG_IGN is only a sentinel address, so compare the bit patterns.
         return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)
             == unsafeBitCast(SIG_IGN, to: Int.self)
     }
@@ -102,10 +100,10 @@ enum StopRequests {
     }
 }
 
-/// Set once, before the handler that reads it is in place.
+/// The write end of the self-pipe, set once before the handler is installed.
 nonisolated(unsafe) private var signalPipe: Int32 = -1
 
-/// Only what a signal handler may do: one `write`, with `errno` left as it was.
+/// Forwards a signal in an async-signal-safe way: one `write`, with `errno` preserved.
 private func handleSignal(_ number: Int32) {
     let saved = errno
     var byte = UInt8(truncatingIfNeeded: number)

@@ -1,6 +1,6 @@
 import Glibc
 
-/// This process's environment.
+/// Returns this process's environment variables.
 func processEnvironment() -> [String: String] {
     var variables: [String: String] = [:]
     var entry = environ
@@ -14,12 +14,12 @@ func processEnvironment() -> [String: String] {
     return variables
 }
 
-/// What `errno` means, as the system words it.
+/// Returns the system's description of an `errno` value.
 func systemMessage(_ code: Int32) -> String {
     String(cString: strerror(code))
 }
 
-/// The text of a small file, which may be a pipe or lie in /proc.
+/// Reads a small text file, which may also be a pipe or a file in /proc.
 func readText(of path: String) throws(CommandFailure) -> String {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else {
@@ -39,7 +39,7 @@ func readText(of path: String) throws(CommandFailure) -> String {
     }
 }
 
-/// Replaces a file's content whole: a reader sees the old text or the new, never a part.
+/// Replaces a file atomically, so that readers see either the old or the new contents.
 func writeAtomically(_ text: String, to path: String) throws(CommandFailure) {
     let temporary = path + ".tmp"
     let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
@@ -54,13 +54,13 @@ func writeAtomically(_ text: String, to path: String) throws(CommandFailure) {
     }
 }
 
-/// Makes a directory and those above it; one that is there is fine.
+/// Creates a directory and any missing parents, like `mkdir -p`.
 func makeDirectories(_ path: String) throws(CommandFailure) {
     var made = path.hasPrefix("/") ? "/" : ""
     for component in path.split(separator: "/") {
         made += component
         if mkdir(made, 0o755) != 0, errno != EEXIST {
-            throw CommandFailure("can't make the directory \(made): \(systemMessage(errno))")
+            throw CommandFailure("can't create directory \(made): \(systemMessage(errno))")
         }
         made += "/"
     }

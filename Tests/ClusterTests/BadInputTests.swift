@@ -133,7 +133,7 @@ extension ClusterTests {
             let listener = ["--set", "listeners=PLAINTEXT://127.0.0.1:\(port)"]
             let message = try await failure(listener)
             taken.release()
-            #expect(message.contains("port \(port) is taken"))
+            #expect(message.contains("port \(port) is already in use"))
         }
 
         @Test(.enabled(if: Cluster.canMount))

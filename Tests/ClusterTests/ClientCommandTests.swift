@@ -83,14 +83,15 @@ extension ClusterTests {
                 try cluster.send(SIGSTOP, to: 1)
                 try producer.write(Data("b\n".utf8))
                 try await eventually("the reason for waiting is told") {
-                    producer.errors.contains("still trying")
+                    producer.errors.contains("retrying")
                 }
                 producer.send(SIGINT)
                 let result = try await producer.wait()
                 try cluster.send(SIGCONT, to: 1)
                 #expect(result.exitCode == 130)
                 #expect(
-                    result.errors.contains("1 of 2 records acknowledged, 1 not"), "\(result.errors)"
+                    result.errors.contains("1 of 2 records acknowledged, 1 unacknowledged"),
+                    "\(result.errors)"
                 )
                 #expect(result.errors.contains("may have been appended"), "\(result.errors)")
             }

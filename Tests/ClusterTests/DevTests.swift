@@ -13,7 +13,7 @@ extension ClusterTests {
                 Cluster.binary, ["dev", "--port", "\(port)", "--data", data], in: directory)
             taken.release()
             #expect(result.exitCode == 1)
-            #expect(result.errors.contains("port \(port + 1), meant for broker 2, is taken"))
+            #expect(result.errors.contains("port \(port + 1) for broker 2 is already in use"))
             #expect(!FileManager.default.fileExists(atPath: data + "/cluster.json"))
         }
 
@@ -24,7 +24,7 @@ extension ClusterTests {
                 kill(pid, SIGKILL)
                 try await eventually("the death is reported") {
                     cluster.dev.output.contains(
-                        "broker 2 (pid \(pid)) was ended by signal 9 (SIGKILL); its log: "
+                        "broker 2 (pid \(pid)) was terminated by signal 9 (SIGKILL); log: "
                             + broker.log)
                 }
                 #expect(try cluster.node(2).pid == nil)
@@ -68,7 +68,7 @@ extension ClusterTests {
                     "advertised.listeners=h:1",
                 ], in: directory)
             #expect(result.exitCode == 1)
-            #expect(result.errors.contains("chooses advertised.listeners"), "\(result.errors)")
+            #expect(result.errors.contains("sets advertised.listeners"), "\(result.errors)")
         }
 
         @Test func aSettingThatIsWrongStopsTheStartWithOneLine() async throws {

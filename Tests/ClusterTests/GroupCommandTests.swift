@@ -123,7 +123,7 @@ extension ClusterTests {
                 try await eventually("all is read") { member.output == "a\nb\n" }
                 let refusal = try await cluster.failure(
                     "group", "reset-offsets", "g", "--to-earliest")
-                #expect(refusal.contains("has members") && refusal.contains("127.0.0.1"))
+                #expect(refusal.contains("has active members") && refusal.contains("127.0.0.1"))
                 let deletion = try await cluster.failure("group", "delete", "g")
                 #expect(deletion.contains("member"), "\(deletion)")
                 member.send(SIGINT)

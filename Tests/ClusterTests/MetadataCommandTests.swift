@@ -141,7 +141,7 @@ extension ClusterTests {
                     features.split(separator: "\n").last?.split(separator: " ").prefix(2)
                         == ["metadata.version", "7"], "\(features)")
                 #expect(
-                    try await cluster.millrace("cluster", "upgrade").contains("7 already"))
+                    try await cluster.millrace("cluster", "upgrade").contains("already 7"))
                 let tooHigh = try await cluster.failure("cluster", "upgrade", "--level", "9")
                 #expect(tooHigh.contains("9"), "\(tooHigh)")
             }

@@ -157,7 +157,7 @@ extension ClusterTests {
                 let result = try await command.wait(within: .seconds(120))
                 let time = ContinuousClock.now - start
                 #expect(result.exitCode == 0, "\(result.errors)")
-                #expect(result.output.contains("a second"), "\(result.output)")
+                #expect(result.output.contains("B/s"), "\(result.output)")
                 // Three brokers share the work; each may have been a little ahead of its rate. That it takes longer on
                 // a busy machine proves nothing.
                 #expect(time > .milliseconds(plan.bytes / 3_000 * 8 / 10))

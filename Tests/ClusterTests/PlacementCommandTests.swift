@@ -83,7 +83,7 @@ extension ClusterTests {
             try await awaitPinned("0,1,2")
             try await eventually(within: .seconds(60), "partition 2 is released") {
                 try await cluster.millrace("partition", "reassign", "t:2", "--release")
-                    .contains("No such partition is pinned")
+                    .contains("No matching partitions are pinned")
             }
             try await awaitPinned("0,1")
             // An assignment pins its partition also where nothing has to move.

@@ -68,7 +68,7 @@ extension ClusterTests {
                     cluster, Data("{\"value\": \"a\"}\n{\"vaule\": \"b\"}\n".utf8), "t", "--input",
                     "json")
                 #expect(misspelt.exitCode == 1)
-                #expect(misspelt.errors.contains("line 2: a record has no field \"vaule\""))
+                #expect(misspelt.errors.contains("line 2: unknown field \"vaule\""))
                 #expect(misspelt.errors.contains("1 of 1 records acknowledged"))
 
                 let large = Data("a\n".utf8) + Data(repeating: 0x78, count: 2_000_000)

@@ -21,7 +21,7 @@ extension ClusterTests {
             try await Cluster.with(controllers: 3) { cluster in
                 let fourth = try await cluster.startController(1004)
                 let added = try await cluster.millrace("quorum", "add-voter", fourth.voter)
-                #expect(added.contains("Controller 1004 is a voter now"))
+                #expect(added.contains("Controller 1004 is now a voter"))
                 #expect(try await voters(cluster) == [1001, 1002, 1003, 1004])
                 let replicas = try await cluster.millrace(
                     "quorum", "replication", as: Replicas.self)
@@ -127,7 +127,7 @@ extension ClusterTests {
                 let target = try #require(
                     before.voters.map(\.id).first { $0 != before.leaderId })
                 let answer = try await cluster.millrace("quorum", "transfer", "--to", "\(target)")
-                #expect(answer.contains("Controller \(target) leads now"))
+                #expect(answer.contains("Controller \(target) is now the leader"))
                 let after = try await cluster.quorum()
                 #expect(after.leaderId == target && after.leaderEpoch > before.leaderEpoch)
                 #expect(

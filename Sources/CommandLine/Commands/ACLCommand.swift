@@ -4,13 +4,13 @@ import Essentials
 import Millrace
 import Protocol
 
-/// `millrace acl`: who may do what.
+/// `millrace acl`: manages access control lists.
 struct ACLCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "acl", abstract: "Add, list, delete and explain access rules.",
+        commandName: "acl", abstract: "Manage access control lists (ACLs).",
         discussion: """
-            Rules hold on nodes with authorization=enforce. A producer needs write on its topic, a consumer read on \
-            its topic and on its group:
+            ACLs are enforced on nodes with authorization=enforce. A producer needs write permission on its \
+            topic. A consumer needs read permission on its topic and its group:
 
               millrace acl add --user alice --allow write --topic orders
               millrace acl add --role billing --allow read --topic orders --group billing
@@ -20,7 +20,7 @@ struct ACLCommand: AsyncParsableCommand {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add",
-            abstract: "Add a rule for each operation and resource that is named.")
+            abstract: "Add an ACL for each combination of the given operations and resources.")
 
         @OptionGroup var options: RuleOptions
         @OptionGroup var client: ClientOptions
@@ -38,7 +38,7 @@ struct ACLCommand: AsyncParsableCommand {
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete",
-            abstract: "Delete the rules that `acl add` makes with the same arguments.")
+            abstract: "Delete the ACLs that `acl add` creates with the same arguments.")
 
         @OptionGroup var options: RuleOptions
         @OptionGroup var client: ClientOptions
@@ -50,7 +50,7 @@ struct ACLCommand: AsyncParsableCommand {
                 let existing = Set(try known.rules.map { try AccessRule($0) })
                 if let missing = rules.first(where: { !existing.contains($0) }) {
                     throw CommandFailure(
-                        "there is no rule \(missing.arguments); see `millrace acl list`")
+                        "ACL not found: \(missing.arguments); see `millrace acl list`")
                 }
                 return rules.map { .rule($0, exists: false) }
             }
@@ -62,7 +62,7 @@ struct ACLCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List all rules, or those about some resources.")
+            commandName: "list", abstract: "List all ACLs, or those that match given resources.")
 
         @OptionGroup var resources: ResourceOptions
         @OptionGroup var client: ClientOptions
@@ -83,27 +83,28 @@ struct ACLCommand: AsyncParsableCommand {
                 rows.append(rule.json)
             }
             printResult(
-                output.output, json: .object([("rules", .array(rows))]),
-                text: table.lines(orNo: wanted.isEmpty ? "access rules" : "such access rules"))
+                output.output, json: .object([("acls", .array(rows))]),
+                text: table.lines(orNo: wanted.isEmpty ? "ACLs" : "matching ACLs"))
         }
     }
 
     struct Explain: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "explain",
-            abstract: "Say whether a user may do something, and why; the exit code is 1 if not.")
+            abstract: "Check whether a user is authorized for an operation, and explain why.",
+            discussion: "Exits with status 1 if the operation is denied.")
 
-        @Option(help: "The user's name.") var user: String
-        @Option(help: "What the user wants to do, such as read.") var operation: String
+        @Option(help: "The user name.") var user: String
+        @Option(help: "The operation to check, such as read.") var operation: String
         @OptionGroup var resources: ResourceOptions
-        @Option(help: "The IP address that the user comes from.") var host: String?
+        @Option(help: "The client's IP address.") var host: String?
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
 
         func validate() throws {
             guard resources.all.count == 1, try operations(named: [operation]).count == 1 else {
                 throw ValidationError(
-                    "Name one operation, and one of --topic, --group and --cluster.")
+                    "Specify one operation, and one of --topic, --group and --cluster.")
             }
         }
 
@@ -123,7 +124,7 @@ struct ACLCommand: AsyncParsableCommand {
             ]
             if answer.authorization != "enforce" {
                 lines.append(
-                    "The rules are not enforced: the broker has authorization=\(answer.authorization)."
+                    "ACLs are not enforced: the broker has authorization=\(answer.authorization)."
                 )
             }
             printResult(
@@ -137,11 +138,11 @@ struct ACLCommand: AsyncParsableCommand {
     }
 
     struct ResourceOptions: ParsableArguments {
-        @Option(help: "A topic, or * for all; repeatable.") var topic: [String] = []
-        @Option(help: "A consumer group, or * for all; repeatable.") var group: [String] = []
-        @Option(help: "A transactional id, or * for all; repeatable.") var transactionalId:
+        @Option(help: "A topic name, or * for all topics (repeatable).") var topic: [String] = []
+        @Option(help: "A group ID, or * for all groups (repeatable).") var group: [String] = []
+        @Option(help: "A transactional ID, or * for all (repeatable).") var transactionalId:
             [String] = []
-        @Flag(help: "The cluster as a whole.") var cluster = false
+        @Flag(help: "The cluster resource.") var cluster = false
 
         var all: [AccessResource] {
             let named = [
@@ -154,35 +155,37 @@ struct ACLCommand: AsyncParsableCommand {
     }
 
     struct RuleOptions: ParsableArguments {
-        @Option(help: "The user that the rule is about, or * for everybody.") var user: String?
-        @Option(help: "The role that the rule is about; see `millrace user alter`.") var role:
+        @Option(help: "The user that the ACL applies to, or * for all users.") var user: String?
+        @Option(help: "The role that the ACL applies to; see `millrace user alter`.") var role:
             String?
         @Option(
             help: ArgumentHelp(
-                "What is allowed, commas between them: "
+                "Comma-separated operations to allow: "
                     + AccessOperation.allCases.map(\.name).joined(separator: ", ") + ".",
                 valueName: "operations"))
         var allow: [String] = []
         @Option(
             help: ArgumentHelp(
-                "What is denied, whatever other rules allow.", valueName: "operations"))
+                "Comma-separated operations to deny. Deny overrides allow.", valueName: "operations"
+            ))
         var deny: [String] = []
         @OptionGroup var resources: ResourceOptions
-        @Flag(help: "The rule is about all names that begin with the given one.") var prefix = false
-        @Option(help: "The IP address of the clients that the rule is about.") var host = "*"
+        @Flag(help: "Match resource names by prefix instead of literally.") var prefix = false
+        @Option(help: "The client IP address that the ACL applies to.") var host = "*"
 
         func validate() throws { _ = try rules() }
 
         func rules() throws -> [AccessRule] {
             guard (user == nil) != (role == nil) else {
-                throw ValidationError("Give one of --user and --role.")
+                throw ValidationError("Specify exactly one of --user and --role.")
             }
             let principal = user.map { "User:" + $0 } ?? "Role:\(role ?? "")"
             let wanted =
                 try operations(named: allow).map { ($0, false) }
                 + operations(named: deny).map { ($0, true) }
             guard !wanted.isEmpty, !resources.all.isEmpty else {
-                throw ValidationError("Give --allow or --deny, and --topic, --group or --cluster.")
+                throw ValidationError(
+                    "Specify --allow or --deny, and --topic, --group or --cluster.")
             }
             return resources.all.flatMap { resource in
                 wanted.map { operation, denies in
@@ -207,7 +210,7 @@ struct ACLCommand: AsyncParsableCommand {
 }
 
 extension AccessRule {
-    /// The columns of `acl list`, with their names in JSON.
+    /// The columns of `acl list`, with their JSON keys.
     fileprivate var fields: [(String, String)] {
         [
             ("principal", principal), ("permission", denies ? "deny" : "allow"),

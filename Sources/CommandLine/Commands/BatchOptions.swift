@@ -1,7 +1,7 @@
 import ArgumentParser
 import Millrace
 
-/// Who must have a record before it counts; takes Kafka's spelling too: all or -1, 1, 0.
+/// The `--acks` option, which also accepts Kafka's values: all or -1, 1, 0.
 struct AcksOption: ExpressibleByArgument {
     let acks: Acks
 
@@ -22,7 +22,7 @@ struct AcksOption: ExpressibleByArgument {
     var defaultValueDescription: String { "all" }
 }
 
-/// The codec of a producer's batches, by its name.
+/// The `--compression` option.
 struct CompressionOption: ExpressibleByArgument {
     let compression: Compression
 
@@ -39,41 +39,42 @@ struct CompressionOption: ExpressibleByArgument {
     var defaultValueDescription: String { compression.rawValue }
 }
 
-/// How a producer of the command line batches.
+/// The batching options of commands that produce records.
 struct BatchOptions: ParsableArguments {
     @Option(
         help:
-            "Who must have a record before it is acknowledged: all in-sync replicas, 1 (the leader), or 0 (nobody)."
+            "Required acknowledgements: all (all in-sync replicas), 1 (the leader only) or 0 (none)."
     )
     var acks = AcksOption(.all)
 
-    @Option(help: "A batch of this many bytes is sent at once.")
+    @Option(help: "Batch size in bytes. A full batch is sent immediately.")
     var batchBytes = 128 * 1024
 
     @Option(
         help: ArgumentHelp(
-            "The most bytes of a partition in one request, unless one batch is larger. Other clients send one batch"
-                + " in each: give 1 to do as they do."))
+            "Maximum bytes per partition in one request; a larger batch is sent alone. Use 1 to send one batch"
+                + " per partition and request, as other Kafka clients do."))
     var requestBytes = 1 << 20
 
     @Option(
         help: ArgumentHelp(
-            "How long a batch waits for more records. With 0 it waits only while another batch is under way."
+            "How long a batch waits for more records. With 0, it waits only while another batch is in flight."
         ))
     var lingerMs: Double = 0
 
-    @Option(help: "The codec of batches.")
+    @Option(help: "The compression codec.")
     var compression = CompressionOption(.none)
 
     @Flag(
         inversion: .prefixedNo,
-        help: "Number the batches, so that one that is sent again is written once; needs acks all.")
+        help: "Use idempotent writes, so that retries create no duplicates. Requires --acks all.")
     var idempotence = true
 
     func validate() throws {
         guard batchBytes > 0, requestBytes > 0, lingerMs >= 0, lingerMs <= 60_000 else {
             throw ValidationError(
-                "--batch-bytes and --request-bytes must be above 0, --linger-ms from 0 to 60000.")
+                "--batch-bytes and --request-bytes must be positive, and --linger-ms between 0 and 60000."
+            )
         }
     }
 
@@ -84,7 +85,7 @@ struct BatchOptions: ParsableArguments {
         configuration.compression = compression.compression
         configuration.batchBytes = batchBytes
         configuration.maxRequestBytes = requestBytes
-        // The topic's configs limit the size of a record, and its broker refuses larger ones.
+        // The broker enforces the topic's record size limit.
         configuration.maxRecordBytes = 1 << 30
         configuration.linger = .microseconds(Int64(lingerMs * 1000))
         configuration.bufferBytes = max(configuration.bufferBytes, 8 * batchBytes)

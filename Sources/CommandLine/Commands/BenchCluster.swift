@@ -2,12 +2,12 @@ import Essentials
 import FoundationEssentials
 import Glibc
 
-/// The processes that a `cluster.json` names.
+/// The processes listed in a `cluster.json`.
 struct BenchCluster: Decodable, Sendable {
     struct Process: Decodable, Sendable {
         var role: String
         var id: Int32
-        /// `null` while it does not run.
+        /// `nil` while the process is not running.
         var pid: Int32?
 
         var name: String { "\(role)-\(id)" }
@@ -18,21 +18,21 @@ struct BenchCluster: Decodable, Sendable {
     static func read(_ path: String) throws(CommandFailure) -> BenchCluster {
         let text = Data(try readText(of: path).utf8)
         guard let cluster = try? JSONDecoder().decode(BenchCluster.self, from: text) else {
-            throw CommandFailure("\(path) is not a cluster.json that `millrace dev` has written")
+            throw CommandFailure("\(path) is not a cluster.json written by `millrace dev`")
         }
         return cluster
     }
 
-    /// The running process of that role and id.
+    /// Returns the pid of the running node with this role and ID.
     func pid(of role: String, id: Int32) throws(CommandFailure) -> Int32 {
         let process = processes.first { $0.role == role && $0.id == id }
         guard let pid = process?.pid, pid > 1 else {
-            throw CommandFailure("cluster.json names no running \(role) \(id)")
+            throw CommandFailure("cluster.json lists no running \(role) \(id)")
         }
         return pid
     }
 
-    /// Waits until `dev --restart` has started a node again whose process `pid` was ended.
+    /// Waits until `dev --restart` has restarted the node whose process `pid` was terminated.
     static func awaitRestart(
         of role: String, id: Int32, after pid: Int32, in file: String, until end: MonotonicTime
     ) async throws {
@@ -41,24 +41,24 @@ struct BenchCluster: Decodable, Sendable {
             if let current = process?.pid, current != pid { return }
             guard SystemClock.now < end else {
                 throw CommandFailure(
-                    "\(role) \(id) was not started again; run the cluster with `millrace dev --restart`, "
-                        + "or do one run only with --runs 1")
+                    "\(role) \(id) was not restarted; run the cluster with `millrace dev --restart`, "
+                        + "or use --runs 1")
             }
             try await Task.sleep(for: .milliseconds(20))
         }
     }
 }
 
-/// CPU time and memory, of this process and of a cluster's, over a stretch of time.
+/// The CPU time and memory that this process and the cluster's processes used during an interval.
 struct BenchUsage {
     /// CPU seconds of this process.
     let client: Double
-    /// CPU seconds of each role's processes together.
+    /// Total CPU seconds per role.
     let cluster: [(role: String, seconds: Double)]
-    /// Resident megabytes of each process at the end.
+    /// The resident set size of each process at the end of the interval.
     let memory: [(name: String, megabytes: Double)]
 
-    /// What the cluster has used since the start; `end` returns the sum.
+    /// The CPU times at the start of an interval; `end()` returns the usage since then.
     struct Start {
         fileprivate let cluster: BenchCluster?
         fileprivate let client: Double
@@ -94,13 +94,13 @@ struct BenchUsage {
 
 private func ownCPUSeconds() -> Double { cpuSeconds(of: getpid()) }
 
-/// User and system time of a process and its threads; 0 if it is gone.
+/// Returns the user and system CPU time of a process, or 0 if it has exited.
 private func cpuSeconds(of pid: Int32) -> Double {
     guard let text = try? readText(of: "/proc/\(pid)/stat"), let end = text.lastIndex(of: ")")
     else {
         return 0
     }
-    // After the command in parentheses: state is field 3, so that utime and stime are 14 and 15.
+    // The fields after the parenthesized command name start at field 3; utime and stime are fields 14 and 15.
     let fields = text[text.index(after: end)...].split(separator: " ")
     guard fields.count > 12, let user = Double(fields[11]), let system = Double(fields[12]) else {
         return 0

@@ -3,15 +3,14 @@ import Essentials
 import Glibc
 import Millrace
 
-/// `millrace bench`: the workloads that Kafka's own tools measure, for side-by-side figures.
+/// `millrace bench`: benchmarks with the same workloads as Kafka's performance tools.
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract:
-            "Measure throughput, latency, failover, groups, transactions, queues and metadata at scale.",
+        abstract: "Run performance benchmarks.",
         discussion: """
-            MB and GB are 10^6 and 10^9 bytes of record values. With --cluster-json, which `millrace \
-            dev` writes, the brokers' CPU time and memory are reported too.
+            Sizes count record values only; 1 MB is 10^6 bytes and 1 GB is 10^9 bytes. Pass --cluster-json, the \
+            file written by `millrace dev`, to also report the CPU time and memory of the nodes.
             """,
         subcommands: [
             BenchProduceCommand.self, BenchConsumeCommand.self, BenchLatencyCommand.self,
@@ -21,21 +20,22 @@ struct BenchCommand: AsyncParsableCommand {
         ])
 }
 
-/// Which topic a benchmark runs on.
+/// The options that select or create the topic of a benchmark.
 struct BenchTopicOptions: ParsableArguments {
-    @Option(help: "A topic that exists; else one is created, and deleted in the end.")
+    @Option(
+        help: "An existing topic. By default, a temporary topic is created and deleted afterwards.")
     var topic: String?
 
-    @Option(help: "Partitions of the topic created.")
+    @Option(help: "Number of partitions of the temporary topic.")
     var partitions: Int32 = 6
 
-    @Option(help: "Replicas of the topic created.")
+    @Option(help: "Replication factor of the temporary topic.")
     var replicationFactor: Int32?
 
-    @Flag(help: "Keep the topic created, such as to consume it.")
+    @Flag(help: "Do not delete the temporary topic, for example to run `bench consume` on it.")
     var keepTopic = false
 
-    /// Runs `body` with the topic, created and deleted around it unless it was given.
+    /// Runs `body` with the given topic, or with a temporary one that is deleted afterwards.
     func withTopic<Result>(
         _ client: MillraceClient, _ body: (TopicDescription) async throws -> Result
     ) async throws -> Result {
@@ -56,12 +56,12 @@ struct BenchTopicOptions: ParsableArguments {
     }
 }
 
-/// Where to find the cluster's processes.
+/// The option that locates the cluster's processes.
 struct BenchClusterOptions: ParsableArguments {
     @Option(
         name: [.customLong("cluster-json"), .customLong("pid-file")],
         help: ArgumentHelp(
-            "The DIR/cluster.json of `millrace dev`, to report its processes' CPU and memory.",
+            "The cluster.json written by `millrace dev`, used to find the nodes' processes.",
             valueName: "file"))
     var clusterJSON: String?
 
@@ -71,11 +71,11 @@ struct BenchClusterOptions: ParsableArguments {
     }
 }
 
-/// Named figures: a line each for people, fields for programs.
+/// The results of a benchmark, printed as one line or one JSON field per metric.
 struct BenchReport {
     private var figures: [(name: String, label: String, value: JSONValue, text: String)] = []
 
-    /// Those figures that are single numbers.
+    /// The metrics whose value is a single number.
     var numbers: [(name: String, label: String, value: Double)] {
         figures.compactMap { figure in
             switch figure.value {
@@ -105,16 +105,16 @@ struct BenchReport {
         figures.append((name, label, .array(values.map { .number($0) }), text))
     }
 
-    /// What was moved in how long.
+    /// Adds the record count, size, duration and throughput.
     mutating func add(_ rate: Rate) {
         add("records", "Records", rate.records)
-        add("bytes", "Bytes of values", rate.bytes)
+        add("bytes", "Value bytes", rate.bytes)
         add("seconds", "Time", rate.seconds, places: 3, unit: " s")
         add("megabytesPerSecond", "Throughput", rate.megabytesPerSecond, places: 1, unit: " MB/s")
         add("recordsPerSecond", "Rate", rate.recordsPerSecond, places: 0, unit: " records/s")
     }
 
-    /// The CPU time that this process, and the cluster's, took for `bytes`.
+    /// Adds the CPU time and memory that the client and the cluster used to transfer `bytes`.
     mutating func add(_ usage: BenchUsage, bytes: Int) {
         let gigabytes = Double(bytes) / 1e9
         add("clientCPUSeconds", "Client CPU", usage.client, unit: " s")
@@ -124,10 +124,10 @@ struct BenchReport {
                 unit: " s/GB")
         }
         for (role, seconds) in usage.cluster {
-            add("\(role)CPUSeconds", "All \(role)s' CPU", seconds, unit: " s")
+            add("\(role)CPUSeconds", "Total \(role) CPU", seconds, unit: " s")
             guard bytes > 0 else { continue }
             add(
-                "\(role)CPUSecondsPerGB", "All \(role)s' CPU per GB", seconds / gigabytes,
+                "\(role)CPUSecondsPerGB", "Total \(role) CPU per GB", seconds / gigabytes,
                 unit: " s/GB")
         }
         for (name, megabytes) in usage.memory {

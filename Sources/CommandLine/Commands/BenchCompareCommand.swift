@@ -1,53 +1,55 @@
 import ArgumentParser
 import Millrace
 
-/// A benchmark whose figures can be held against those of another run.
+/// A benchmark whose results can be compared between runs.
 protocol Benchmark: AsyncParsableCommand {
     func measure() async throws -> BenchReport
 }
 
-/// `millrace bench compare`: the same benchmark on two clusters in turn.
+/// `millrace bench compare`: runs one benchmark alternately on two clusters.
 struct BenchCompareCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compare",
-        abstract: "Run a benchmark on two clusters in turn, and print ratios.",
+        abstract: "Compare two clusters by running a benchmark alternately on each.",
         discussion: """
-            What a machine achieves changes from minute to minute, so that one run after the other proves little. Here \
-            the clusters take turns, and the medians of all runs are compared: a ratio above 1 says that the second \
-            cluster has the larger figure. The benchmark, which is produce, consume or latency, comes last with its own \
-            options:
+            Machine performance varies over time, so the runs alternate between the clusters and their medians are \
+            compared. RATIO is the second cluster's value divided by the first's.
+
+            Put the benchmark (produce, consume or latency) and its options last:
 
             millrace bench compare --first old:9092 --second new:9092 latency --rate 1000
             """)
 
-    @Option(help: ArgumentHelp("A broker of the first cluster.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("Bootstrap server of the first cluster.", valueName: "host:port"))
     var first: String
 
-    @Option(help: ArgumentHelp("A broker of the second cluster.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("Bootstrap server of the second cluster.", valueName: "host:port"))
     var second: String
 
     @Option(
         help: ArgumentHelp(
-            "The first cluster's cluster.json, for its CPU and memory.", valueName: "file"))
+            "The first cluster's cluster.json, to report CPU and memory.", valueName: "file"))
     var firstClusterJSON: String?
 
     @Option(
         help: ArgumentHelp(
-            "The second cluster's cluster.json, for its CPU and memory.", valueName: "file"))
+            "The second cluster's cluster.json, to report CPU and memory.", valueName: "file"))
     var secondClusterJSON: String?
 
-    @Option(help: "How often each cluster is measured.")
+    @Option(help: "Number of runs per cluster.")
     var runs = 5
 
     @OptionGroup var output: OutputOptions
 
     @Argument(
         parsing: .captureForPassthrough,
-        help: "The benchmark and its options, as after `millrace bench`.")
+        help: "The benchmark and its options, as for `millrace bench`.")
     var benchmark: [String] = []
 
     func validate() throws {
-        guard (1...1000).contains(runs) else { throw ValidationError("--runs takes 1 to 1000.") }
+        guard (1...1000).contains(runs) else {
+            throw ValidationError("--runs must be between 1 and 1000.")
+        }
         for isFirst in [true, false] { _ = try command(onFirst: isFirst) }
     }
 
@@ -66,20 +68,20 @@ struct BenchCompareCommand: AsyncParsableCommand {
             throw ValidationError(BenchCommand.message(for: error))
         }
         throw ValidationError(
-            "The benchmark comes last: produce, consume or latency, and its options.")
+            "Specify the benchmark last: produce, consume or latency, followed by its options.")
     }
 
     func run() async throws {
         var reports: (first: [BenchReport], second: [BenchReport]) = ([], [])
         for round in 0..<runs {
-            // Whoever is measured second in one round is first in the next.
+            // Reverse the order in every round, so that neither cluster always runs first.
             for isFirst in round.isMultiple(of: 2) ? [true, false] : [false, true] {
                 let report = try await command(onFirst: isFirst).measure()
                 if isFirst { reports.first.append(report) } else { reports.second.append(report) }
             }
         }
         let figures = BenchComparison.figures(of: reports.first, and: reports.second)
-        var table = Table("FIGURE", "FIRST", "SECOND", "RATIO")
+        var table = Table("METRIC", "FIRST", "SECOND", "RATIO")
         for figure in figures {
             table.add(
                 figure.label, rounded(figure.first, 3), rounded(figure.second, 3),
@@ -89,19 +91,19 @@ struct BenchCompareCommand: AsyncParsableCommand {
             output.output,
             json: .object([
                 ("runs", JSONValue(runs)),
-                ("figures", .object(figures.map { ($0.name, $0.json) })),
+                ("metrics", .object(figures.map { ($0.name, $0.json) })),
             ]), text: table.lines)
     }
 }
 
-/// The medians of one figure on two clusters.
+/// The medians of one metric on two clusters.
 struct BenchComparison {
     var name: String
     var label: String
     var first: Double
     var second: Double
 
-    /// The second by the first; `nil` if that was zero.
+    /// The second median divided by the first, or `nil` if the first is zero.
     var ratio: Double? { first == 0 ? nil : second / first }
 
     var json: JSONValue {
@@ -111,7 +113,7 @@ struct BenchComparison {
         ])
     }
 
-    /// Every figure that was measured, and so not the same in all runs.
+    /// Compares every measured metric, skipping those that are constant across all runs.
     static func figures(of first: [BenchReport], and second: [BenchReport]) -> [BenchComparison] {
         guard let names = first.first?.numbers else { return [] }
         return names.compactMap { name, label, _ in

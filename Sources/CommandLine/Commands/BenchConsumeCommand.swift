@@ -4,9 +4,9 @@ import Glibc
 import Millrace
 import NIOCore
 
-/// `millrace bench consume`: read a topic, from the beginning, once or by several readers at the same time.
+/// `millrace bench consume`: measures the throughput of one or more consumers that read a whole topic.
 struct BenchConsumeCommand: Benchmark {
-    /// Where the records are read.
+    /// The replica selection policy.
     enum Selector: String, ExpressibleByArgument, CaseIterable {
         case leader, preferred, adaptive
 
@@ -21,36 +21,35 @@ struct BenchConsumeCommand: Benchmark {
 
     static let configuration = CommandConfiguration(
         commandName: "consume",
-        abstract: "Read a topic from its beginning, every record of it.",
+        abstract: "Measure consumer throughput by reading a topic from the beginning.",
         discussion: """
-            To compare where records are read: --read-from leader, preferred (where the brokers say, by their \
-            setting replica.selector) and adaptive (which leaves a replica that answers slowly), with the \
-            --rack of a follower. --slow-broker makes one broker slow meanwhile.
+            To compare replica selection policies, set --rack to a follower's rack and vary --read-from: leader \
+            always fetches from the leader, preferred follows the brokers' replica.selector setting, and adaptive \
+            also moves away from a slow replica. Use --slow-broker to simulate a slow broker.
             """)
 
-    @Option(help: "The topic to read, such as one that `bench produce --keep-topic` left.")
+    @Option(help: "The topic to read, for example one kept by `bench produce --keep-topic`.")
     var topic: String
 
-    @Option(help: "End after this many records; else at the end of the topic.")
+    @Option(help: "Stop after this many records. By default, read to the end of the topic.")
     var records: Int?
 
-    @Option(help: "A fetch brings about this many bytes.")
+    @Option(help: "Approximate size of each fetch, in bytes.")
     var fetchBytes = 1 << 20
 
-    @Option(help: "How many readers there are, each of which reads everything.")
-    var readers = 1
+    @Option(help: "Number of concurrent consumers. Each reads the whole topic.")
+    var consumers = 1
 
-    @Option(help: "Where the readers are, by the names that broker.rack uses.")
+    @Option(help: "The consumers' rack, matching the brokers' broker.rack.")
     var rack: String?
 
     @Option(
-        help: "Which replicas are read: leader, preferred or adaptive; preferred with a --rack.")
+        help: "The replica selection policy. Defaults to preferred if --rack is set.")
     var readFrom: Selector?
 
     @Option(
         help: """
-            Pause this broker's process for nine tenths of the time; only one that --cluster-json names is \
-            ever paused.
+            Pause this broker's process 90% of the time. The broker must be listed in --cluster-json.
             """)
     var slowBroker: Int32?
 
@@ -59,11 +58,11 @@ struct BenchConsumeCommand: Benchmark {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard (1...1000).contains(readers) else {
-            throw ValidationError("--readers takes 1 to 1000.")
+        guard (1...1000).contains(consumers) else {
+            throw ValidationError("--consumers must be between 1 and 1000.")
         }
         guard slowBroker == nil || cluster.clusterJSON != nil else {
-            throw ValidationError("--slow-broker needs the --cluster-json of its cluster.")
+            throw ValidationError("--slow-broker requires --cluster-json.")
         }
     }
 
@@ -78,7 +77,7 @@ struct BenchConsumeCommand: Benchmark {
             let start = SystemClock.now
             let (reads, times) = try await Self.slowing(slowed) {
                 try await withThrowingTaskGroup(of: (Read, Duration).self) { group in
-                    for _ in 0..<readers {
+                    for _ in 0..<consumers {
                         group.addTask {
                             (try await read(description, client), SystemClock.now - start)
                         }
@@ -99,10 +98,10 @@ struct BenchConsumeCommand: Benchmark {
             report.add("topic", "Topic", topic)
             report.add("partitions", "Partitions", description.partitions.count)
             report.add(Rate(records: reads.reduce(0) { $0 + $1.records }, bytes: bytes, time: time))
-            if readers > 1 {
-                report.add("readers", "Readers", readers)
+            if consumers > 1 {
+                report.add("consumers", "Consumers", consumers)
                 report.add(
-                    "readerSeconds", "Seconds of each reader",
+                    "consumerSeconds", "Seconds per consumer",
                     times.map { (Double($0.milliseconds) / 1000) })
             }
             report.add(used, bytes: bytes)
@@ -143,13 +142,13 @@ struct BenchConsumeCommand: Benchmark {
         return read
     }
 
-    /// Runs `body` while a process, if any, is stopped most of the time.
+    /// Runs `body` while the process `pid`, if given, is paused 90% of the time.
     private static func slowing<Result: Sendable>(
         _ pid: Int32?, _ body: () async throws -> Result
     ) async throws -> Result {
         guard let pid else { return try await body() }
         let slowing = Task {
-            // Whatever ends this, the process goes on.
+            // Always resume the process, however this task ends.
             defer { kill(pid, SIGCONT) }
             while !Task.isCancelled {
                 kill(pid, SIGSTOP)

@@ -3,13 +3,13 @@ import Glibc
 import Millrace
 import Synchronization
 
-/// Kills or pauses the active controller, again and again, and times until a topic can be created.
+/// Repeatedly kills or pauses the active controller, and measures the time until a topic can be created.
 struct BenchControllerFailover {
-    /// What one run showed.
+    /// The result of one run.
     struct Run {
         var victim: Int32
         var time: Duration
-        /// Who led after it.
+        /// The active controller after the failover.
         var leader: Int32?
         var epoch: Int32
     }
@@ -18,13 +18,13 @@ struct BenchControllerFailover {
     let clusterJSON: String
     let harm: BenchHarm
     let runs: Int
-    /// The longest wait for each thing that is to happen.
+    /// The timeout of each step.
     let patience: Duration
 
     func run() async throws -> [Run] {
         BenchHarm.listen()
         let prefix = "bench-failover-\(UInt32.random(in: 0 ... .max))-"
-        // The first call opens the connections, as they are in a cluster that is in use.
+        // Open the connections first, so that the runs do not measure connection setup.
         try await create(prefix + "before", within: patience)
         try? await admin.deleteTopic(prefix + "before")
         var done: [Run] = []
@@ -33,7 +33,7 @@ struct BenchControllerFailover {
             done.append(run)
             if runs > 1, isatty(STDERR_FILENO) == 1 {
                 printError(
-                    "run \(number) of \(runs): controller \(run.victim) \(harm.name), a topic after "
+                    "run \(number) of \(runs): sent \(harm.name) to controller \(run.victim), topic created after "
                         + "\(rounded(run.time.inMilliseconds, 1)) ms")
             }
         }
@@ -43,7 +43,7 @@ struct BenchControllerFailover {
     private func once(_ topic: String) async throws -> Run {
         let before = try await admin.describeQuorum()
         guard let victim = before.leaderID else {
-            throw CommandFailure("no controller leads the quorum now")
+            throw CommandFailure("there is no active controller; see `millrace quorum status`")
         }
         let pid = try BenchCluster.read(clusterJSON).pid(of: "controller", id: victim)
         let start = try harm.strike(pid)
@@ -59,23 +59,23 @@ struct BenchControllerFailover {
             try created.get()
         } catch {
             throw CommandFailure(
-                "no topic could be created within \(patience.components.seconds) s: \(error)")
+                "topic creation did not succeed within \(patience.components.seconds) s: \(error)")
         }
         let after = try? await admin.describeQuorum()
         try? await admin.deleteTopic(topic)
-        // After a single run the process may stay down, so that a person can look at its files.
+        // After a single run the process may stay down, so that its files can be inspected.
         if runs > 1 || harm == .pause { try await awaitReturn(of: victim, killed: pid) }
         return Run(
             victim: victim, time: time, leader: after?.leaderID,
             epoch: after?.leaderEpoch ?? before.leaderEpoch)
     }
 
-    /// One call as users make it: the client library tries again until the call succeeds.
+    /// Creates a topic as an application would, including the client library's retries.
     private func create(_ topic: String, within limit: Duration) async throws {
         _ = try await admin.createTopic(NewTopic(name: topic, partitions: 1), timeout: limit)
     }
 
-    /// Waits until the victim runs again and has all that the leader has.
+    /// Waits until the failed controller is running again and has caught up with the leader.
     private func awaitReturn(of id: Int32, killed pid: pid_t) async throws {
         let end = SystemClock.now + patience
         if harm != .pause {
@@ -86,7 +86,7 @@ struct BenchControllerFailover {
         while SystemClock.now < end {
             let quorum = try? await admin.describeQuorum()
             let voter = quorum?.voters.first { $0.id == id }
-            // Fetches from before the process was stopped do not count.
+            // Ignore fetches from before the process was stopped.
             if let quorum, quorum.leaderID != nil, let voter, voter.lag == 0,
                 quorum.leaderID == id || voter.lastFetchTimestamp ?? 0 > since
             {

@@ -2,46 +2,47 @@ import ArgumentParser
 import Glibc
 import Millrace
 
-/// `millrace bench failover`: hurt a leader, and time how long its work stands still.
+/// `millrace bench failover`: measures how long the cluster is unavailable after a leader fails.
 struct BenchFailoverCommand: AsyncParsableCommand {
     enum Role: String, ExpressibleByArgument, CaseIterable { case broker, controller }
     enum Signal: String, ExpressibleByArgument, CaseIterable { case kill, term }
 
     static let configuration = CommandConfiguration(
         commandName: "failover",
-        abstract: "Kill a partition's leader or the active controller, and time the gap.",
+        abstract: "Measure failover time by killing a partition leader or the active controller.",
         discussion: """
-            broker: a producer sends single records steadily, with acks=all, to partitions that one broker \
-            leads; it is killed, and has to come back. Reported is the longest time of each run without an \
-            acknowledged write, and whether all that was acknowledged is there in the end. controller: the active \
-            controller is killed, a topic is created, and the victim has to catch up; reported is the time \
-            that creating the topic took, with all of the client's retries.
+            With --role broker, a producer sends records at a fixed rate with acks=all to partitions led by one \
+            broker, and that broker is killed. The report shows the longest time without an acknowledged write in \
+            each run, and verifies that no acknowledged record was lost.
 
-            Only a process named in the given cluster.json is ever hurt. `millrace dev --restart` starts it again, \
-            which more than one run needs.
+            With --role controller, the active controller is killed and a topic is created. The report shows how long \
+            the creation took, including client retries.
+
+            Only processes listed in --cluster-json are signaled. The failed node must restart and catch up between \
+            runs, so more than one run requires `millrace dev --restart`.
             """)
 
-    @Option(help: "Whom to hurt: the leader of partitions, or the active controller.")
+    @Option(help: "The node to fail: the partitions' leader (broker) or the active controller.")
     var role: Role
 
-    @Option(help: "How: kill (-9), or term for a clean end.")
+    @Option(help: "The signal to send: kill (SIGKILL) or term (SIGTERM, a graceful shutdown).")
     var signal: Signal = .kill
 
-    @Flag(help: "Pause the process with SIGSTOP instead, and let it go on afterwards.")
+    @Flag(help: "Pause the process with SIGSTOP instead, and resume it afterwards.")
     var pause = false
 
-    @Option(help: "How often.")
+    @Option(help: "Number of runs.")
     var runs = 50
 
-    @Option(help: "Partitions that the broker leads.")
+    @Option(help: "Number of partitions led by the failed broker.")
     var partitions: Int32 = 1
 
-    @Option(help: "Records a second, for the role broker.")
+    @Option(help: "Records per second, with --role broker.")
     var rate = 1000
 
     @Option(
-        help: "How long to wait for the end of the gap, or for a node to come back, in seconds.")
-    var patience = 60
+        help: "Seconds to wait for the failover, or for the failed node to recover.")
+    var timeout = 60
 
     @OptionGroup var cluster: BenchClusterOptions
     @OptionGroup var client: ClientOptions
@@ -50,16 +51,17 @@ struct BenchFailoverCommand: AsyncParsableCommand {
     func validate() throws {
         guard cluster.clusterJSON != nil else {
             throw ValidationError(
-                "--cluster-json must name the cluster.json of the cluster to hurt.")
+                "Specify --cluster-json, the cluster.json of the cluster under test.")
         }
-        guard rate > 0, rate <= 100_000, patience > 0 else {
-            throw ValidationError("--rate and --patience must be above 0.")
+        guard rate > 0, rate <= 100_000, timeout > 0 else {
+            throw ValidationError("--rate must be between 1 and 100000, and --timeout positive.")
         }
         guard role == .broker || partitions == 1 else {
-            throw ValidationError("--partitions is for --role broker.")
+            throw ValidationError("--partitions requires --role broker.")
         }
         guard (1...10_000).contains(runs), (1...100_000).contains(partitions) else {
-            throw ValidationError("--runs takes 1 to 10000, --partitions 1 to 100000.")
+            throw ValidationError(
+                "--runs must be between 1 and 10000, and --partitions between 1 and 100000.")
         }
     }
 
@@ -75,7 +77,7 @@ struct BenchFailoverCommand: AsyncParsableCommand {
             case .broker:
                 let bench = BenchLeaderFailover(
                     client: client, clusterJSON: file, harm: harm, runs: runs,
-                    partitions: partitions, rate: rate, patience: .seconds(patience))
+                    partitions: partitions, rate: rate, patience: .seconds(timeout))
                 let outcome = try await bench.run()
                 bench.report(outcome).print(output.output)
                 guard outcome.missing == 0 else {
@@ -84,7 +86,7 @@ struct BenchFailoverCommand: AsyncParsableCommand {
             case .controller:
                 let bench = BenchControllerFailover(
                     admin: Admin(client: client), clusterJSON: file, harm: harm, runs: runs,
-                    patience: .seconds(patience))
+                    patience: .seconds(timeout))
                 bench.report(try await bench.run()).print(output.output)
             }
         }

@@ -3,30 +3,30 @@ import Essentials
 import Millrace
 import Synchronization
 
-/// `millrace bench groups`: what many groups cost their coordinators, and how fast they commit.
+/// `millrace bench groups`: measures the coordinator load of many groups, and their offset commit rate.
 struct BenchGroupsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "groups",
-        abstract: "Measure what many groups cost, and how fast offsets are committed.",
+        abstract: "Measure the overhead of many consumer groups, and offset commit throughput.",
         discussion: """
-            Every group has one member, which reads nothing, or with --waiting waits for records that never come. \
-            First the groups only exist for --seconds; then --committers of them commit an offset as often as they \
-            can, one after the other, for as long.
+            Each group has one member, which does not fetch unless --waiting is set. In the first phase, the groups \
+            stay idle. In the second phase, --committers groups each commit offsets in a loop as fast as possible. \
+            Each phase lasts --seconds.
             """)
 
-    @Option(help: "Groups.")
+    @Option(help: "Number of consumer groups.")
     var groups = 10_000
 
-    @Option(help: "Connections that the members share.")
+    @Option(help: "Number of connections shared by the members.")
     var connections = 20
 
-    @Option(help: "How many of the groups commit at the same time.")
+    @Option(help: "Number of groups that commit concurrently.")
     var committers = 100
 
-    @Option(help: "How long each part takes.")
+    @Option(help: "Duration of each phase, in seconds.")
     var seconds = 10
 
-    @Flag(help: "Have the members wait for records, as idle consumers do.")
+    @Flag(help: "Keep a fetch pending for each member, as idle consumers do.")
     var waiting = false
 
     @OptionGroup var topic: BenchTopicOptions
@@ -39,8 +39,8 @@ struct BenchGroupsCommand: AsyncParsableCommand {
             (1...groups).contains(committers), seconds > 0
         else {
             throw ValidationError(
-                "--groups takes 1 to 100000, --connections 1 to 1000, --committers at most --groups, and"
-                    + " --seconds at least 1.")
+                "--groups must be between 1 and 100000, --connections between 1 and 1000, --committers at most"
+                    + " --groups, and --seconds at least 1.")
         }
     }
 
@@ -75,7 +75,7 @@ struct BenchGroupsCommand: AsyncParsableCommand {
                 try Consumer(
                     client: clients[number % connections], group: "\(prefix)-\(number)",
                     topics: [topic.name], configuration: configuration))
-            // No more than some thousand join at the same time.
+            // Limit the number of concurrent joins.
             while number - joined.load(ordering: .relaxed) > 2_000 {
                 try await Task.sleep(for: .milliseconds(5))
             }
@@ -83,14 +83,14 @@ struct BenchGroupsCommand: AsyncParsableCommand {
         while joined.load(ordering: .relaxed) < groups {
             guard SystemClock.now - start < .seconds(300) else {
                 throw CommandFailure(
-                    "only \(joined.load(ordering: .relaxed)) of \(groups) groups have got partitions"
+                    "only \(joined.load(ordering: .relaxed)) of \(groups) groups were assigned partitions"
                 )
             }
             try await Task.sleep(for: .milliseconds(5))
         }
         report.add("groups", "Groups", groups)
         report.add(
-            "joinSeconds", "All have joined after", (SystemClock.now - start).inMilliseconds / 1000,
+            "joinSeconds", "Time to join", (SystemClock.now - start).inMilliseconds / 1000,
             unit: " s")
 
         let idle = BenchUsage.Start(processes)
@@ -98,14 +98,14 @@ struct BenchGroupsCommand: AsyncParsableCommand {
         let idleUsage = idle.end()
         for (role, used) in idleUsage.cluster {
             report.add(
-                "idle\(role)CPUPercent", "All \(role)s' CPU while nothing happens",
+                "idle\(role)CPUPercent", "Total \(role) CPU when idle",
                 100 * used / Double(seconds), unit: " % of a core")
         }
         let busy = BenchUsage.Start(processes)
         let latencies = try await commit(members.prefix(committers), topic.name)
         report.add(
             "commitsPerSecond", "Commits", Double(latencies.count) / Double(seconds), places: 0,
-            unit: " a second")
+            unit: " commits/s")
         report.add(latencies, prefix: "commit")
         report.add(busy.end(), bytes: 0)
 

@@ -2,13 +2,13 @@ import Essentials
 import Glibc
 import Synchronization
 
-/// What `millrace bench failover` does to a process.
+/// The fault that `millrace bench failover` injects into a process.
 enum BenchHarm: Sendable, Hashable {
     case signal(Int32, name: String)
-    /// SIGSTOP, and SIGCONT once the time is taken.
+    /// SIGSTOP, followed by SIGCONT after the measurement.
     case pause
 
-    /// The process that is stopped by SIGSTOP now; it has to be continued whatever happens.
+    /// The currently paused process, which must be resumed however the benchmark ends.
     private static let paused = Mutex<pid_t?>(nil)
 
     var name: String {
@@ -18,7 +18,7 @@ enum BenchHarm: Sendable, Hashable {
         }
     }
 
-    /// Sees to it that Ctrl-C leaves no process paused.
+    /// Installs a handler that resumes the paused process on Ctrl-C.
     static func listen() {
         Glibc.signal(SIGPIPE, SIG_IGN)
         Interruption.listen()
@@ -28,7 +28,7 @@ enum BenchHarm: Sendable, Hashable {
         }
     }
 
-    /// Returns when it was done.
+    /// Sends the signal, and returns the time at which it was sent.
     func strike(_ pid: pid_t) throws(CommandFailure) -> MonotonicTime {
         let number: Int32
         switch self {
@@ -44,7 +44,7 @@ enum BenchHarm: Sendable, Hashable {
         return now
     }
 
-    /// Lets a paused process go on.
+    /// Resumes the paused process, if any.
     static func relent() {
         paused.withLock { pid in
             if let pid { kill(pid, SIGCONT) }
@@ -54,25 +54,25 @@ enum BenchHarm: Sendable, Hashable {
 }
 
 extension BenchReport {
-    /// The times of several runs, by rank and one by one.
+    /// Adds the percentiles of the runs' durations, and each individual duration.
     mutating func add(_ runs: [Duration], _ label: String) {
         let times = runs.map(\.inMilliseconds)
         let sorted = times.sorted()
         add("runs", "Runs", runs.count)
         for (name, share) in [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1)]
         where !sorted.isEmpty {
-            // The nearest rank gives a time that was measured, and never one between two.
+            // The nearest-rank method always yields a measured value and never interpolates.
             let rank = max(1, Int((share * Double(sorted.count)).rounded(.up)))
             add(
                 name + "Ms", "\(label), \(name)", sorted[min(rank, sorted.count) - 1], places: 1,
                 unit: " ms")
         }
-        add("timesMs", "Every run", times.map { ($0 * 10).rounded() / 10 })
+        add("timesMs", "All runs", times.map { ($0 * 10).rounded() / 10 })
     }
 }
 
 extension Duration {
-    /// With fractions, for figures.
+    /// The duration in fractional milliseconds.
     var inMilliseconds: Double {
         let (seconds, attoseconds) = components
         return Double(seconds) * 1_000 + Double(attoseconds) / 1e15

@@ -16,30 +16,31 @@ extension DurationHistogram {
     }
 }
 
-/// `millrace bench latency`: a steady rate, and how long each record takes.
+/// `millrace bench latency`: measures record latency at a fixed rate.
 struct BenchLatencyCommand: Benchmark {
     static let configuration = CommandConfiguration(
-        commandName: "latency", abstract: "Measure how long records take at a steady rate.",
+        commandName: "latency", abstract: "Measure produce or end-to-end latency.",
         discussion: """
-            Each record has a time at which it is due, and its latency runs from then to its \
-            acknowledgement: a stall counts for every record that it held up (no coordinated \
-            omission). With --end-to-end one record at a time is sent, and its latency ends when a \
-            consumer has it.
+            Records are sent at a fixed rate. Latency is measured from each record's scheduled send time to its \
+            acknowledgement, so a stall counts against every record that it delays (no coordinated omission).
+
+            With --end-to-end, records are sent one at a time, and latency is measured until a consumer receives the \
+            record.
             """)
 
-    @Option(help: "Records a second.")
+    @Option(help: "Records per second.")
     var rate = 1000
 
-    @Option(help: "How long to measure.")
+    @Option(help: "Duration of the measurement, in seconds.")
     var seconds = 30
 
-    @Option(help: "Seconds before that which do not count.")
+    @Option(help: "Duration of the warm-up, in seconds. Not included in the results.")
     var warmup = 3
 
-    @Option(help: "Bytes of each record's value.")
+    @Option(help: "Record value size, in bytes.")
     var size = 1000
 
-    @Flag(help: "From sent to consumed, one record at a time.")
+    @Flag(help: "Measure from producer to consumer, one record at a time.")
     var endToEnd = false
 
     @OptionGroup var topic: BenchTopicOptions
@@ -51,7 +52,8 @@ struct BenchLatencyCommand: Benchmark {
     func validate() throws {
         guard rate > 0, rate <= 1_000_000, seconds > 0, warmup >= 0, size >= 0 else {
             throw ValidationError(
-                "--rate and --seconds must be above 0, --warmup and --size not below.")
+                "--rate and --seconds must be positive, and --warmup and --size must not be negative."
+            )
         }
     }
 
@@ -74,7 +76,7 @@ struct BenchLatencyCommand: Benchmark {
                     "replicationFactor", "Replicas", topic.partitions.first?.replicas.count ?? 0)
                 report.add("acks", "Acks", batches.acks.acks.rawValue)
                 report.add("size", "Value size", size, unit: " bytes")
-                report.add("measures", "Measures", endToEnd ? "end to end" : "acknowledgement")
+                report.add("measures", "Latency type", endToEnd ? "end to end" : "acknowledgement")
                 if !endToEnd { report.add("rate", "Rate", rate, unit: " records/s") }
                 report.add("records", "Records", latencies.count)
                 report.add("failed", "Failed", failed)
@@ -85,7 +87,7 @@ struct BenchLatencyCommand: Benchmark {
         }
     }
 
-    /// Latencies of acknowledgements, from the times at which the records were due.
+    /// Measures the latency from each record's scheduled send time to its acknowledgement.
     private func measureAcknowledgements(
         _ client: MillraceClient, _ topic: TopicDescription
     ) async throws -> (DurationHistogram, failed: Int) {
@@ -120,12 +122,12 @@ struct BenchLatencyCommand: Benchmark {
         return shared.state.withLock { ($0.latencies, $0.failed) }
     }
 
-    /// What the sender shares with the completions, which run on the client's event loop.
+    /// State shared with the completion callbacks, which run on the client's event loop.
     private final class SharedResults: Sendable {
         let state = Mutex((latencies: DurationHistogram.benchmark, failed: 0))
     }
 
-    /// Latencies from `send` to a consumer that waits for the record, one at a time.
+    /// Measures the latency from `send` until a waiting consumer receives the record, one record at a time.
     private func measureEndToEnd(
         _ client: MillraceClient, _ topic: TopicDescription
     ) async throws -> (DurationHistogram, failed: Int) {
@@ -157,7 +159,7 @@ struct BenchLatencyCommand: Benchmark {
         return (latencies, 0)
     }
 
-    /// Sleeps on this thread, which is more exact than a task's sleep.
+    /// Blocks the thread, which is more precise than `Task.sleep`.
     private func sleep(until due: MonotonicTime) {
         while true {
             let (seconds, attoseconds) = (due - SystemClock.now).components

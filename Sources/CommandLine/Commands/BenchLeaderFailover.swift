@@ -4,20 +4,19 @@ import Millrace
 import NIOCore
 import Synchronization
 
-/// Kills, stops or pauses the leader of a topic's partitions, again and again, and times how long writes stand
-/// still.
+/// Repeatedly kills, stops or pauses the leader of a topic's partitions, and measures how long writes stall.
 ///
-/// One broker leads all partitions when it is hurt. Single records go to them in turn, with `acks=all`; at that
-/// moment each partition gets one more. In the end every acknowledged record has to be there, once.
+/// One broker leads all partitions when the fault is injected. Records are sent round-robin with `acks=all`, plus one
+/// per partition right after the fault. At the end, every acknowledged record must be in the log exactly once.
 struct BenchLeaderFailover {
     struct Outcome {
-        /// The longest time of each run in which a partition owed an answer to some write, and acknowledged none.
+        /// For each run, the longest time in which a partition had pending writes and acknowledged none.
         var gaps: [Duration] = []
         var acknowledged = 0
         var failed = 0
-        /// Acknowledged records that are not there.
+        /// The number of acknowledged records that are not in the log.
         var missing = 0
-        /// Records that are there more than once.
+        /// The number of records that are in the log more than once.
         var repeated = 0
     }
 
@@ -26,9 +25,9 @@ struct BenchLeaderFailover {
     let harm: BenchHarm
     let runs: Int
     let partitions: Int32
-    /// Records a second.
+    /// Records per second.
     let rate: Int
-    /// The longest wait for each thing that is to happen.
+    /// The timeout of each step.
     let patience: Duration
 
     private let topic = "bench-failover-\(UInt32.random(in: 0 ... .max))"
@@ -79,7 +78,7 @@ struct BenchLeaderFailover {
     ) async throws -> Duration {
         let victim = try await gatherLeaders()
         let pid = try BenchCluster.read(clusterJSON).pid(of: "broker", id: victim)
-        // Every partition has been written to, over connections that are open.
+        // Write to every partition first, so that all connections are open.
         for partition in 0..<partitions { try await send(to: partition, by: producer, writes) }
         await producer.flush()
         try await Task.sleep(for: .milliseconds(500))
@@ -93,13 +92,13 @@ struct BenchLeaderFailover {
         }) {
             guard SystemClock.now < end else {
                 throw CommandFailure(
-                    "broker \(victim) still leads after \(patience.components.seconds) s")
+                    "broker \(victim) is still the leader after \(patience.components.seconds) s")
             }
             try await Task.sleep(for: pace)
         }
         await producer.flush()
         let gap = writes.longestGap
-        // After a single run the process may stay down, so that a person can look at its files.
+        // After the last run the process may stay down, so that its files can be inspected.
         if harm != .pause, !isLast {
             try await BenchCluster.awaitRestart(
                 of: "broker", id: victim, after: pid, in: clusterJSON, until: end)
@@ -107,10 +106,10 @@ struct BenchLeaderFailover {
         return gap
     }
 
-    /// How often to look at the topic: to describe thousands of partitions takes time from those who write.
+    /// The interval between topic descriptions, longer for many partitions so as not to slow down the producer.
     private var pace: Duration { .milliseconds(max(20, Int(partitions) / 5)) }
 
-    /// Waits until every replica is in sync, and has one broker lead all partitions, the one that leads most now.
+    /// Waits until all replicas are in sync, and moves all leaders to the broker that currently has the most.
     private func gatherLeaders() async throws -> Int32 {
         let end = SystemClock.now + patience
         while SystemClock.now < end {
@@ -120,7 +119,7 @@ struct BenchLeaderFailover {
                 $0.leader != nil && $0.laggingReplicas.isEmpty && $0.targetReplicas.isEmpty
             }
             if isWhole, let leader = leaders.max(by: { $0.value.count < $1.value.count })?.key {
-                // The broker is made the preferred leader of all partitions, so that it keeps leading them.
+                // Make the broker the preferred leader of every partition, so that it keeps the leadership.
                 let unordered = found.filter { $0.replicas.first != leader }
                 let elsewhere = found.filter { $0.leader != leader }
                 if unordered.isEmpty, elsewhere.isEmpty { return leader }
@@ -145,13 +144,13 @@ struct BenchLeaderFailover {
 
     // MARK: Records
 
-    /// What was sent, and what became of it, as the client's loop tells.
+    /// Tracks the sent records and their results, which arrive on the client's event loop.
     private final class Writes: Sendable {
         private struct State {
             /// When each partition last acknowledged a write.
             var last: [MonotonicTime]
             var longestGap = Duration.zero
-            /// Whether each record is acknowledged; its value is its place here.
+            /// Whether each record was acknowledged, indexed by the record's value.
             var isAcknowledged: [Bool] = []
             var failed = 0
         }
@@ -162,7 +161,7 @@ struct BenchLeaderFailover {
             state = Mutex(State(last: Array(repeating: .zero, count: partitions)))
         }
 
-        /// The number of the next record.
+        /// Registers a new record and returns its number.
         func begin() -> Int {
             state.withLock { state in
                 state.isAcknowledged.append(false)
@@ -184,7 +183,6 @@ struct BenchLeaderFailover {
             }
         }
 
-        /// Only later gaps count from now on.
         func forgetGaps() { state.withLock { $0.longestGap = .zero } }
 
         var longestGap: Duration { state.withLock { $0.longestGap } }
@@ -192,7 +190,7 @@ struct BenchLeaderFailover {
         var isAcknowledged: [Bool] { state.withLock { $0.isAcknowledged } }
     }
 
-    /// Sends steadily until the task is cancelled.
+    /// Sends records at a fixed rate until the task is cancelled.
     private func send(by producer: Producer, noting writes: Writes) async throws {
         let interval = Duration.seconds(1) / rate
         var partition: Int32 = 0
@@ -222,7 +220,7 @@ struct BenchLeaderFailover {
         }
     }
 
-    /// Reads the topic to its end, and compares.
+    /// Reads the whole topic and compares it with the acknowledged records.
     private func check(_ writes: Writes, _ outcome: inout Outcome) async throws {
         let isAcknowledged = writes.isAcknowledged
         var counts = Array(repeating: 0, count: isAcknowledged.count)
@@ -239,7 +237,7 @@ struct BenchLeaderFailover {
                     let number = value.getInteger(
                         at: value.readerIndex, endianness: .little, as: UInt64.self),
                     number < counts.count
-                else { throw CommandFailure("\(topic) has a record that nobody sent") }
+                else { throw CommandFailure("\(topic) contains a record that was never sent") }
                 counts[Int(number)] += 1
             }
         }
@@ -256,11 +254,11 @@ extension BenchLeaderFailover {
         var report = BenchReport()
         report.add("signal", "Signal", harm.name)
         report.add("partitions", "Partitions", Int(partitions))
-        report.add(outcome.gaps, "Without an acknowledged write")
+        report.add(outcome.gaps, "Write unavailability")
         report.add("acknowledged", "Acknowledged", outcome.acknowledged)
         report.add("failed", "Failed", outcome.failed)
-        report.add("missing", "Acknowledged, but missing", outcome.missing)
-        report.add("repeated", "There more than once", outcome.repeated)
+        report.add("missing", "Acknowledged but lost", outcome.missing)
+        report.add("duplicates", "Duplicates", outcome.repeated)
         return report
     }
 }

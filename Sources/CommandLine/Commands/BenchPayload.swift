@@ -1,9 +1,8 @@
 import Essentials
 
-/// Values to send: pieces of lines of JSON about orders, which compress as such lines do, lz4 to a third and zstd to a
-/// fifth.
+/// Generates record values from JSON lines that compress realistically: 3:1 with lz4 and 5:1 with zstd.
 ///
-/// Each piece follows on the one before, and comes again only after more bytes than a codec looks back.
+/// Values are consecutive slices of a block that is larger than any codec's window.
 struct BenchPayload {
     private let block: [UInt8]
     private let size: Int
@@ -31,7 +30,7 @@ struct BenchPayload {
         }
     }
 
-    // MARK: The lines
+    // MARK: JSON lines
 
     private static let firstNames = words(
         "Ada Ben Chen Dana Elif Femi Grace Hugo Ines Jonas Kemal Lena")

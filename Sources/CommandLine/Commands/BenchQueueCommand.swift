@@ -4,22 +4,23 @@ import Millrace
 import NIOCore
 import Synchronization
 
-/// `millrace bench queue`: how fast workers empty a queue, and how punctual delayed records are.
+/// `millrace bench queue`: measures share group throughput and the accuracy of delayed delivery.
 struct BenchQueueCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "queue",
-        abstract: "Measure how fast the workers of a share group acquire and accept records.",
+        abstract: "Measure share group throughput and the accuracy of delayed delivery.",
         discussion:
-            "Then 200 records are delayed by up to two seconds; the latencies say how late they come."
+            "Workers acquire and accept all records. Then 200 records are sent with delays of up to 2 seconds; the"
+            + " reported latencies show how late they were delivered."
     )
 
-    @Option(help: "Workers.")
+    @Option(help: "Number of workers (share consumers).")
     var workers = 10
 
-    @Option(help: "Records that a worker takes at a time.")
+    @Option(help: "Maximum number of records that a worker acquires at a time.")
     var batch = 100
 
-    @Option(help: "Records, of 100 bytes each.")
+    @Option(help: "Number of 100-byte records.")
     var records = 200_000
 
     @OptionGroup var topic: BenchTopicOptions
@@ -28,7 +29,8 @@ struct BenchQueueCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard (1...1_000).contains(workers), (1...1_000).contains(batch), records > 0 else {
-            throw ValidationError("--workers and --batch take 1 to 1000, and --records at least 1.")
+            throw ValidationError(
+                "--workers and --batch must be between 1 and 1000, and --records at least 1.")
         }
     }
 
@@ -53,7 +55,7 @@ struct BenchQueueCommand: AsyncParsableCommand {
         report.add(
             "recordsPerSecond", "Acquired and accepted",
             Double(records) * 1_000 / (SystemClock.now - start).inMilliseconds,
-            places: 0, unit: " a second")
+            places: 0, unit: " records/s")
 
         for number in 1...200 {
             let due = SystemClock.unixMilliseconds + 200 + Int64(number) * 9
@@ -74,7 +76,7 @@ struct BenchQueueCommand: AsyncParsableCommand {
         try await admin.deleteQueue(group)
     }
 
-    /// Returns when the workers have accepted so many records.
+    /// Runs the workers until they have accepted `count` records.
     private func work(
         _ count: Int, of topic: String, in group: String, _ client: MillraceClient,
         _ handler: @escaping @Sendable (ConsumedRecord) -> Void

@@ -3,35 +3,34 @@ import Essentials
 import Millrace
 import Synchronization
 
-/// `millrace bench rebalance`: a member joins a group, or is killed, and its partitions change hands.
+/// `millrace bench rebalance`: measures a consumer group rebalance after a member joins or fails.
 struct BenchRebalanceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rebalance",
-        abstract: "Measure how long partitions of a group are without a reader.",
+        abstract: "Measure the duration of a consumer group rebalance.",
         discussion: """
-            Members of one group share out a topic's partitions. Then one more joins; or, with --kill, the \
-            connection of one ends, as it does when a process dies. Reported is the time until every \
-            partition has a reader that has learned of it, and how many partitions changed hands: members \
-            read on meanwhile in those that stay with them.
+            Starts a consumer group and waits until it is stable. Then one more member joins or, with --kill, one \
+            member's connection is closed as if it had crashed. Reports the time until every partition is assigned \
+            again, and how many partitions moved. Partitions that do not move are consumed without interruption.
             """)
 
-    @Option(help: "Members, before the last one joins or one is lost.")
+    @Option(help: "Number of members before the rebalance.")
     var members = 100
 
-    @Flag(help: "Lose a member instead, as when its process is killed.")
+    @Flag(help: "Simulate a member crash instead of a join.")
     var kill = false
 
     @OptionGroup var topic: BenchTopicOptions
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
-    /// Nothing changes hands any more when nothing has for so long.
+    /// The group counts as stable after this long without an assignment change.
     private static let quiet = Duration.seconds(3)
     private static let patience = Duration.seconds(120)
 
     func validate() throws {
         guard (1...10_000).contains(members) else {
-            throw ValidationError("--members takes 1 to 10000.")
+            throw ValidationError("--members must be between 1 and 10000.")
         }
     }
 
@@ -49,7 +48,7 @@ struct BenchRebalanceCommand: AsyncParsableCommand {
         let readers = Readers()
         var clients: [MillraceClient] = []
         func join() throws {
-            // A connection of its own, as each process has one.
+            // Each member has its own connection, like a separate process.
             let client = try client.makeClient()
             clients.append(client)
             try readers.join(client, group, topic.name, as: clients.count)
@@ -78,19 +77,19 @@ struct BenchRebalanceCommand: AsyncParsableCommand {
         report.add("members", "Members", members)
         report.add("partitions", "Partitions", count)
         report.add(
-            "rebalanceMs", "Until every partition has a reader", (end - start).inMilliseconds,
+            "rebalanceMs", "Rebalance time", (end - start).inMilliseconds,
             places: 1, unit: " ms")
-        report.add("moved", "Partitions that changed hands", moved)
-        report.add("fewest", "The fewest that had to", kill ? lost : count / (members + 1))
+        report.add("moved", "Partitions moved", moved)
+        report.add("minMoved", "Minimum possible", kill ? lost : count / (members + 1))
         return report
     }
 }
 
-/// Who reads which partition, as the members hear of it.
+/// Tracks the owner of each partition, as reported by the members' callbacks.
 private final class Readers: Sendable {
     struct State {
         var readers: [Int32: Int] = [:]
-        /// Partitions that have got another reader.
+        /// The partitions that were assigned to a new owner.
         var moved: Set<Int32> = []
         var lastChange = SystemClock.now
         var consumers: [Consumer] = []
@@ -132,7 +131,7 @@ private final class Readers: Sendable {
             guard SystemClock.now < end else {
                 let count = state.withLock { $0.readers.count }
                 throw CommandFailure(
-                    "the group did not come to rest within \(limit): \(count) partitions have a reader"
+                    "the group did not stabilize within \(limit): \(count) partitions are assigned"
                 )
             }
             try await Task.sleep(for: .milliseconds(20))

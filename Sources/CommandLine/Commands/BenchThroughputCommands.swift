@@ -4,20 +4,21 @@ import Glibc
 import Millrace
 import NIOCore
 
-/// `millrace bench produce`: as many records as go through.
+/// `millrace bench produce`: measures maximum producer throughput.
 struct BenchProduceCommand: Benchmark {
     static let configuration = CommandConfiguration(
-        commandName: "produce", abstract: "Send records as fast as they are acknowledged.")
+        commandName: "produce", abstract: "Measure maximum producer throughput.")
 
-    @Option(help: "How many records to send.")
+    @Option(help: "Number of records to send.")
     var records = 1_000_000
 
     @Option(
-        help: "How many to send before that which do not count; a tenth of them unless it is given."
+        help:
+            "Number of warm-up records, not included in the results. Defaults to 10% of --records."
     )
     var warmupRecords: Int?
 
-    @Option(help: "Bytes of each record's value.")
+    @Option(help: "Record value size, in bytes.")
     var size = 1000
 
     @OptionGroup var topic: BenchTopicOptions
@@ -29,7 +30,8 @@ struct BenchProduceCommand: Benchmark {
     func validate() throws {
         guard records > 0, warmupRecords ?? 0 >= 0, size >= 0, size <= 1 << 20 else {
             throw ValidationError(
-                "--records must be above 0, --warmup-records not below, --size from 0 to 1048576.")
+                "--records must be positive, --warmup-records at least 0, and --size between 0 and 1048576."
+            )
         }
     }
 

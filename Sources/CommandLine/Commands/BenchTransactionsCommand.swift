@@ -3,24 +3,24 @@ import Essentials
 import Millrace
 import NIOCore
 
-/// `millrace bench transactions`: what transactions cost beside plain producing.
+/// `millrace bench transactions`: measures the overhead of transactions.
 struct BenchTransactionsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "transactions", abstract: "Measure what transactions cost.",
+        commandName: "transactions", abstract: "Measure the overhead of transactions.",
         discussion: """
-            One producer writes as fast as it can, in turns without transactions and with one every --interval-ms. \
-            Then it commits transactions of one record, one after the other.
+            One producer writes at maximum speed, alternating between rounds without transactions and rounds that \
+            commit every --interval-ms. It then commits single-record transactions in a loop to measure commit latency.
             """)
 
-    @Option(help: "How long a transaction of many records is open.")
+    @Option(help: "Commit interval in the throughput rounds, in milliseconds.")
     var intervalMs = 100
 
     @Option(
         name: [.customLong("size"), .long],
-        help: ArgumentHelp("Bytes of each record's value.", valueName: "size"))
+        help: ArgumentHelp("Record value size, in bytes.", valueName: "size"))
     var recordSize = 1_000
 
-    @Option(help: "How often each kind is measured, for a second each time.")
+    @Option(help: "Number of one-second rounds of each kind.")
     var rounds = 5
 
     @OptionGroup var topic: BenchTopicOptions
@@ -30,7 +30,7 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
     func validate() throws {
         guard intervalMs > 0, rounds > 0, (0...1_000_000).contains(recordSize) else {
             throw ValidationError(
-                "--interval-ms and --rounds are at least 1, and --size takes 0 to 1000000.")
+                "--interval-ms and --rounds must be at least 1, and --size between 0 and 1000000.")
         }
     }
 
@@ -44,7 +44,7 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
         let record = ProducerRecord(
             topic: topic, value: ByteBuffer(repeating: 120, count: recordSize))
         var configuration = ProducerConfiguration()
-        // A commit waits for all that is buffered, so a larger buffer would only make transactions longer.
+        // A commit flushes the buffer, so a larger buffer would only lengthen the transactions.
         configuration.bufferBytes = 8 << 20
         let plain = try Producer(client: client, configuration: configuration)
         let producer = try TransactionalProducer(
@@ -85,17 +85,18 @@ struct BenchTransactionsCommand: AsyncParsableCommand {
         report.add("plainMBPerSecond", "Without transactions", median(without), unit: " MB/s")
         report.add("transactionalMBPerSecond", "With transactions", median(with), unit: " MB/s")
         report.add(
-            "costPercent", "Cost, median of the rounds", 100 * (1 - median(ratios)), unit: " %")
+            "costPercent", "Median overhead", 100 * (1 - median(ratios)), unit: " %")
         report.add(
-            "transactionsPerSecond", "Transactions of one record", count / rounds, unit: " a second"
+            "transactionsPerSecond", "Single-record transactions", count / rounds,
+            unit: " per second"
         )
         report.add(latencies, prefix: "commit")
         report.print(output.output)
     }
 
-    /// MB a second, over a second at least.
+    /// Returns the throughput in MB/s, measured over at least one second.
     ///
-    /// - Parameter write: returns how many records it has written.
+    /// - Parameter write: Writes records and returns their number.
     private func rate(_ write: () async throws -> Int) async throws -> Double {
         let start = SystemClock.now
         var count = 0

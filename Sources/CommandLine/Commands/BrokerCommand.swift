@@ -2,11 +2,13 @@ import ArgumentParser
 import Configuration
 import Node
 
-/// `millrace broker`: hosts replicas and serves clients.
+/// `millrace broker`: runs a broker.
 struct BrokerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "broker",
-        abstract: "Run a broker, which stores records and serves clients, until SIGTERM.")
+        abstract: "Run a broker.",
+        discussion:
+            "A broker stores partitions and serves clients. SIGTERM shuts it down gracefully.")
 
     @OptionGroup var node: NodeOptions
 

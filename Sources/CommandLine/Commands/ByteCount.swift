@@ -1,8 +1,8 @@
 import ArgumentParser
 
-/// A number of bytes as a user gives it: `50MB`, `1.5 GB`, `64MiB` or `1000000`.
+/// A size argument, such as `50MB`, `1.5 GB`, `64MiB` or `1000000`.
 ///
-/// The units are those in which sizes are printed: a kB has 1,000 bytes, a KiB 1,024.
+/// A kB is 1,000 bytes, and a KiB is 1,024 bytes.
 struct ByteCount: ExpressibleByArgument, Equatable {
     let bytes: Int64
 

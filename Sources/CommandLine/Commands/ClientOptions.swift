@@ -9,61 +9,66 @@ enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
 }
 
 struct OutputOptions: ParsableArguments {
-    @Option(help: "Output for people (text) or for programs (json).")
+    @Option(help: "Output format.")
     var output: OutputFormat = .text
 }
 
-/// The flag of every command that can show a change without making it.
+/// The `--dry-run` flag.
 struct DryRunOptions: ParsableArguments {
-    // The second name is the one that Kafka's tools use.
+    // Kafka's tools use the second name.
     @Flag(
         name: [.long, .customLong("validate-only")],
-        help: "Show what would change, and change nothing.")
+        help: "Show what would change, without applying it.")
     var dryRun = false
 }
 
-/// The value of an environment variable, unless it is empty.
+/// Returns the value of an environment variable, or `nil` if it is unset or empty.
 private func variable(_ name: String) -> String? {
     processEnvironment()[name].flatMap { $0.isEmpty ? nil : $0 }
 }
 
-/// How a client command gets in; an option goes before what the profile says.
+/// The TLS and authentication options of client commands, which override the profile.
 struct SecurityOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "A properties file with addresses and all of the following. Else MILLRACE_PROFILE.",
+            "Client properties file with bootstrap servers and security settings. Defaults to $MILLRACE_PROFILE.",
             valueName: "file"), completion: .file())
     var profile: String?
 
     @Option(
-        help: ArgumentHelp("Use TLS, and trust these authorities.", valueName: "file"),
+        help: ArgumentHelp("CA certificate file. Enables TLS.", valueName: "file"),
         completion: .file())
     var ca: String?
 
     @Option(
-        help: ArgumentHelp("This client's certificate.", valueName: "file"), completion: .file())
+        help: ArgumentHelp("Client certificate file, for mutual TLS.", valueName: "file"),
+        completion: .file())
     var cert: String?
 
     @Option(
-        help: ArgumentHelp("The key of that certificate.", valueName: "file"), completion: .file())
+        help: ArgumentHelp("Private key file of the client certificate.", valueName: "file"),
+        completion: .file())
     var certKey: String?
 
     @Option(
-        help: ArgumentHelp("Sign in with the bearer token in this file.", valueName: "file"),
+        help: ArgumentHelp("Authenticate with the bearer token in this file.", valueName: "file"),
         completion: .file())
     var tokenFile: String?
 
     @Option(
         help: ArgumentHelp(
-            "Act as a node, with the cluster's secret in this file.", valueName: "file"),
+            "Authenticate as a cluster node, with the cluster secret in this file.",
+            valueName: "file"),
         completion: .file())
     var secretFile: String?
 
     @Option(
-        help: ArgumentHelp("Sign in with the password in MILLRACE_PASSWORD.", valueName: "user"))
+        help: ArgumentHelp(
+            "Authenticate as this user, with the password in $MILLRACE_PASSWORD.", valueName: "user"
+        ))
     var login: String?
 
-    @Flag(help: "Use TLS, and trust the system's authorities.")
+    @Flag(help: "Enable TLS with the system's CA certificates.")
     var tls = false
 
     func load() throws(MillraceError) -> ClientProfile {
@@ -83,12 +88,12 @@ struct SecurityOptions: ParsableArguments {
     }
 }
 
-/// How a client command finds the cluster.
+/// The connection options of client commands.
 struct ClientOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Brokers to begin with, commas between them. Else MILLRACE_BOOTSTRAP, else"
-                + " the profile's, else 127.0.0.1:9092.",
+            "Comma-separated bootstrap servers. Defaults to $MILLRACE_BOOTSTRAP, then the"
+                + " profile, then 127.0.0.1:9092.",
             valueName: "host:port"))
     var bootstrap: String?
 
@@ -104,7 +109,7 @@ struct ClientOptions: ParsableArguments {
 
     private var list: String? { bootstrap ?? variable("MILLRACE_BOOTSTRAP") }
 
-    /// A client with connections of its own, for the caller to close.
+    /// Creates a client with its own connections, which the caller must close.
     func makeClient(notice: WaitingNotice? = nil) throws -> MillraceClient {
         var profile = try security.load()
         if let list { profile.values[.bootstrap] = list }
@@ -115,10 +120,9 @@ struct ClientOptions: ParsableArguments {
         return MillraceClient(configuration: configuration)
     }
 
-    /// Runs `body` with a client, and closes it whatever happens.
+    /// Runs `body` with a new client, and always closes the client afterwards.
     ///
-    /// - Parameter notice: tells the user why the command takes long; `nil` where `body` tells the user
-    ///   itself.
+    /// - Parameter notice: Reports retries to the user; pass `nil` if `body` reports them itself.
     func withClient<Result>(
         notice: WaitingNotice? = WaitingNotice(),
         _ body: (MillraceClient) async throws -> Result
@@ -136,9 +140,9 @@ struct ClientOptions: ParsableArguments {
 }
 
 extension Admin {
-    /// Waits until every partition of a topic has a leader, for 10 seconds at most.
+    /// Waits up to 10 seconds until every partition of a topic has a leader.
     ///
-    /// - Parameter count: how many there are; a broker may have yet to hear of the newest.
+    /// - Parameter count: The expected number of partitions, because a broker's metadata may lag.
     func waitUntilLed(_ topic: String, partitions count: Int = 1) async throws -> TopicDescription {
         let end = SystemClock.now + .seconds(10)
         while true {

@@ -1,10 +1,10 @@
 import Millrace
 
-/// The load of each broker beside the average, as `millrace cluster --balance` shows it.
+/// The output of `millrace cluster --balance`: each broker's load relative to the mean.
 struct ClusterBalance {
     let load: ClusterLoadDescription
 
-    /// What brokers are compared by; those that have told nothing are left out of averages.
+    /// Extracts one load metric; brokers that have not reported it are excluded from the mean.
     private typealias Measure = @Sendable (BrokerLoadDescription) -> Int64?
 
     private static let leaders: Measure = { Int64($0.leaders) }
@@ -14,7 +14,7 @@ struct ClusterBalance {
     private static let bytesOut: Measure = { $0.measured?.bytesOut }
     private static let requests: Measure = { $0.measured?.requests }
 
-    /// By how much a broker differs from the average: 0.5 is half as much again; `nil` where there is nothing.
+    /// Returns a broker's relative deviation from the mean (0.5 is 50% above), or `nil` without data.
     private func skew(_ measure: Measure, of broker: BrokerLoadDescription) -> Double? {
         let values = load.brokers.compactMap(measure).map { Double($0) }
         let mean = values.reduce(0, +) / Double(max(1, values.count))
@@ -27,7 +27,7 @@ struct ClusterBalance {
         _ text: (Int64) -> String = { "\($0)" }
     ) -> String {
         guard let value = measure(broker) else { return "-" }
-        // Less is hardly a difference.
+        // Deviations below 5% are not shown.
         guard let skew = skew(measure, of: broker), abs(skew) >= 0.05 else { return text(value) }
         let percent = Int(min(abs(skew) * 100, 1e6).rounded())
         return "\(text(value)) (\(skew < 0 ? "-" : "+")\(percent)%)"

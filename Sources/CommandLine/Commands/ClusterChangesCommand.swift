@@ -1,18 +1,17 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace cluster changes`: what has happened lately, in sentences.
+/// `millrace cluster changes`: lists recent cluster events from the metadata log.
 struct ClusterChangesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "changes",
-        abstract:
-            "Show what has changed lately: elections, brokers, disks, topics, configs, access.",
+        abstract: "Show recent changes to leaders, brokers, disks, topics, configs and ACLs.",
         discussion: """
-            The newest comes first. It is read from the metadata log, as far back as the active controller \
-            has it; `millrace metadata dump` shows the records themselves.
+            Changes are listed newest first, as far back as the active controller retains the metadata log. Use \
+            `millrace metadata dump` to see the raw records.
             """)
 
-    @Option(help: "How many changes to show.")
+    @Option(help: "Maximum number of changes to show.")
     var count = 30
 
     @OptionGroup var client: ClientOptions
@@ -37,8 +36,8 @@ struct ClusterChangesCommand: AsyncParsableCommand {
                     .object([
                         ("offset", JSONValue(change.offset)),
                         ("timestamp", JSONValue(change.timestamp)), ("kind", .string(change.kind)),
-                        ("sentence", .string(change.sentence)), ("topic", JSONValue(change.topic)),
-                        ("node", JSONValue(change.node)), ("isTrouble", .bool(change.isTrouble)),
+                        ("summary", .string(change.sentence)), ("topic", JSONValue(change.topic)),
+                        ("node", JSONValue(change.node)), ("isWarning", .bool(change.isTrouble)),
                     ])
                 }), text: table.lines)
     }

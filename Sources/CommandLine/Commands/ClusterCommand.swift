@@ -1,10 +1,10 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace cluster`: the nodes, the features they agree on, and what is done to the whole.
+/// `millrace cluster`: inspects and manages nodes, health and feature levels.
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Show the cluster's nodes and features, and change them.",
+        commandName: "cluster", abstract: "Inspect and manage nodes, health and feature levels.",
         subcommands: [
             ClusterNodesCommand.self, ClusterFeaturesCommand.self, ClusterUpgradeCommand.self,
             ClusterUnregisterCommand.self, ClusterCordonCommand.self, ClusterUncordonCommand.self,
@@ -12,22 +12,21 @@ struct ClusterCommand: AsyncParsableCommand {
         ], defaultSubcommand: ClusterNodesCommand.self)
 }
 
-/// `millrace cluster nodes`, or just `millrace cluster`: every node, its role, and whether it serves.
+/// `millrace cluster nodes`, the default subcommand: lists every node with its role and state.
 struct ClusterNodesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "nodes",
-        abstract: "Show the cluster's nodes: roles, racks, what state they are in, what is wrong.",
+        abstract: "List the nodes with their roles, racks, states and problems.",
         discussion: """
-            The active controller says who there is, and every node itself what is wrong with it. Without \
-            an active controller the nodes are shown as they are known, with what to do, and the exit code \
-            is 1.
+            The node list comes from the active controller, and each node reports its own problems. If there is no \
+            active controller, the command shows the last known nodes with recovery advice, and exits with status 1.
 
-            With --balance it shows what the brokers have to do and to keep, how far each is from the average, and \
-            what the cluster does about that. Rates are averages of about a minute. `millrace topic hot` names \
-            the partitions behind them.
+            With --balance, it shows each broker's load and disk usage, its deviation from the mean, and the status \
+            of the balancer. Rates are averaged over about one minute. Use `millrace topic hot` to find the busiest \
+            partitions.
             """)
 
-    @Flag(help: "Show how evenly the load is spread over the brokers.")
+    @Flag(help: "Show the load distribution across brokers.")
     var balance = false
 
     @OptionGroup var client: ClientOptions
@@ -62,10 +61,10 @@ struct ClusterNodesCommand: AsyncParsableCommand {
     }
 }
 
-/// What the active controller says of the nodes, if there is one, and what they say themselves.
+/// Combines the active controller's node list, if available, with the status that each node reports.
 struct ClusterView {
     let cluster: ClusterDescription
-    /// The controllers that the active one has not heard from; `nil` without an active one.
+    /// The voters without recent contact to the active controller, or `nil` if there is no active controller.
     let silentVoters: Set<Int32>?
     let survey: ClusterSurvey
 
@@ -94,12 +93,12 @@ struct ClusterView {
             return "Cluster \(cluster.clusterID), active controller \(active)"
         }
         let source = survey.best.map {
-            "; this is what \($0.role.rawValue) \($0.id) knows, up to offset \($0.metadataOffset)"
+            "; showing the metadata of \($0.role.rawValue) \($0.id) at offset \($0.metadataOffset)"
         }
         return "Cluster \(cluster.clusterID), no active controller\(source ?? "")"
     }
 
-    /// What nodes say is wrong with them, a line each.
+    /// The problems that the nodes report, one per line.
     private var problems: [String] {
         survey.reports.sorted { $0.id < $1.id }.flatMap { report in
             report.problems.map { "\(report.role.rawValue) \(report.id): \($0)" }

@@ -1,17 +1,17 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace cluster cordon`: a broker gets no new replicas, and keeps those that it has.
+/// `millrace cluster cordon`: excludes a broker from new replica assignments.
 struct ClusterCordonCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cordon",
-        abstract: "Give a broker no new replicas; it keeps those that it has, and serves them.",
+        abstract: "Stop assigning new replicas to a broker.",
         discussion: """
-            This sets the broker's config cordoned.log.dirs to *. To take away what it has, see `millrace \
-            partition reassign --drain`.
+            The broker keeps serving its existing replicas. This command sets the broker config cordoned.log.dirs \
+            to *. To move the existing replicas away, use `millrace partition reassign --drain`.
             """)
 
-    @Argument(help: "The broker's node id.")
+    @Argument(help: "The broker's node ID.")
     var id: Int32
 
     @OptionGroup var client: ClientOptions
@@ -21,16 +21,16 @@ struct ClusterCordonCommand: AsyncParsableCommand {
         try await client.withClient { try await Admin(client: $0).setCordoned(true, broker: id) }
         printResult(
             output.output, json: .object([("id", JSONValue(id)), ("cordoned", .bool(true))]),
-            text: ["Broker \(id) gets no new replicas"])
+            text: ["Cordoned broker \(id); no new replicas will be assigned to it"])
     }
 }
 
-/// `millrace cluster uncordon`: a broker may get new replicas again.
+/// `millrace cluster uncordon`: makes a broker eligible for new replicas again.
 struct ClusterUncordonCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "uncordon", abstract: "Let a broker get new replicas again.")
+        commandName: "uncordon", abstract: "Resume assigning new replicas to a broker.")
 
-    @Argument(help: "The broker's node id.")
+    @Argument(help: "The broker's node ID.")
     var id: Int32
 
     @OptionGroup var client: ClientOptions
@@ -40,7 +40,7 @@ struct ClusterUncordonCommand: AsyncParsableCommand {
         try await client.withClient { try await Admin(client: $0).setCordoned(false, broker: id) }
         printResult(
             output.output, json: .object([("id", JSONValue(id)), ("cordoned", .bool(false))]),
-            text: ["Broker \(id) may get new replicas"])
+            text: ["Uncordoned broker \(id)"])
     }
 }
 

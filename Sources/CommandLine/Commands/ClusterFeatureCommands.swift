@@ -1,11 +1,11 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace cluster features`: the levels in use, and those that all nodes support.
+/// `millrace cluster features`: shows the finalized and supported feature levels.
 struct ClusterFeaturesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "features",
-        abstract: "Show the feature levels in use, and those that every node supports.")
+        abstract: "Show the finalized feature levels, and the levels that all nodes support.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -14,7 +14,7 @@ struct ClusterFeaturesCommand: AsyncParsableCommand {
         let features = try await client.withClient {
             try await Admin(client: $0).describeFeatures()
         }
-        var table = Table("FEATURE", "LEVEL", "EVERY NODE SUPPORTS")
+        var table = Table("FEATURE", "LEVEL", "SUPPORTED")
         for feature in features {
             table.add(
                 feature.name, feature.finalizedLevel.map { "\($0)" } ?? "none",
@@ -26,22 +26,22 @@ struct ClusterFeaturesCommand: AsyncParsableCommand {
     }
 }
 
-/// `millrace cluster upgrade`: finalises the version of the metadata records.
+/// `millrace cluster upgrade`: finalizes a new `metadata.version`.
 struct ClusterUpgradeCommand: AsyncParsableCommand {
     private static let feature = "metadata.version"
 
     static let configuration = CommandConfiguration(
         commandName: "upgrade",
-        abstract:
-            "Let the cluster use a newer metadata.version, once every node runs the new release.",
+        abstract: "Upgrade the cluster's metadata.version.",
         discussion: """
-            Restart every node with the new release first, one after the other. Afterwards a node of \
-            the old release can't join any more, and there is no way back.
+            Complete a rolling restart of all nodes with the new release first. The upgrade is irreversible: nodes \
+            that do not support the new level can no longer join the cluster.
             """)
 
     @Option(
         help: ArgumentHelp(
-            "The level to go to; else the highest that every node supports.", valueName: "n"))
+            "The target level. Defaults to the highest level that all nodes support.",
+            valueName: "n"))
     var level: Int32?
 
     @OptionGroup var trial: DryRunOptions
@@ -70,10 +70,10 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
             ]),
             text: [
                 trial.dryRun
-                    ? "\(name) is \(text(before)) and could be changed; nothing was changed"
+                    ? "\(name) is \(text(before)) and the upgrade is valid; nothing was changed"
                     : before == after
-                        ? "\(name) was \(text(after)) already"
-                        : "\(name) is \(text(after)) now; it was \(text(before))"
+                        ? "\(name) is already \(text(after))"
+                        : "Upgraded \(name) from \(text(before)) to \(text(after))"
             ])
     }
 
@@ -84,21 +84,23 @@ struct ClusterUpgradeCommand: AsyncParsableCommand {
     private func text(_ level: Int32?) -> String { level.map { "\($0)" } ?? "not set" }
 }
 
-/// `millrace cluster unregister`: forgets a broker that will not come back.
+/// `millrace cluster unregister`: removes a decommissioned broker's registration.
 struct ClusterUnregisterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "unregister",
-        abstract:
-            "Forget a broker that will not come back: one that is stopped and holds no replicas.")
+        abstract: "Remove a decommissioned broker from the cluster.",
+        discussion:
+            "The broker must be stopped and have no replicas; see `millrace partition reassign --drain`."
+    )
 
-    @Argument(help: "The broker's node id.")
+    @Argument(help: "The broker's node ID.")
     var id: Int32
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard id >= 0 else { throw ValidationError("A broker's node id is 0 or more.") }
+        guard id >= 0 else { throw ValidationError("The node ID must not be negative.") }
     }
 
     func run() async throws {
@@ -113,7 +115,7 @@ extension FeatureDescription {
     fileprivate var supportedText: String {
         supportedLevels.map {
             $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound) to \($0.upperBound)"
-        } ?? "not known"
+        } ?? "unknown"
     }
 
     fileprivate var json: JSONValue {

@@ -2,15 +2,15 @@ import ArgumentParser
 import Millrace
 import Node
 
-/// `millrace cluster health`: one sentence, and what to do.
+/// `millrace cluster health`: prints a health summary with recommended actions.
 struct ClusterHealthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "health",
-        abstract: "Say in one sentence how the cluster is, and what to do.",
+        abstract: "Check the cluster's health and recommend actions.",
         discussion: """
-            "All is well" means that every node has responded and that nothing is stuck. Further problems \
-            follow the sentence, one per line. The exit code is 0 if there is nothing to do, else 1. \
-            --bootstrap may name brokers, controllers or both.
+            Prints a one-line summary, followed by any further problems, one per line. The cluster is healthy if \
+            every node responds and none reports a problem. Exits with status 0 if the cluster is healthy, and 1 \
+            otherwise. --bootstrap may list brokers, controllers or both.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -54,20 +54,20 @@ struct ClusterHealthCommand: AsyncParsableCommand {
         printResult(
             output.output,
             json: .object([
-                ("healthy", .bool(health.isGood)), ("sentence", .string(health.sentence)),
+                ("healthy", .bool(health.isGood)), ("summary", .string(health.sentence)),
                 ("problems", .array(health.problems.map { .string($0) })),
             ]), text: [health.sentence] + others.map { "- \($0)" })
         if !health.isGood { throw ExitCode(1) }
     }
 
-    /// What the nodes report; a node that does not respond is a problem too, since nothing proves that it works.
+    /// Returns the problems that the nodes report, and one for each node that does not respond.
     ///
-    /// - Parameter down: nodes that are known to be down, which the summary names anyway.
+    /// - Parameter down: Nodes that are known to be down, which the summary already lists.
     private static func problems(
         of nodes: [Millrace.NodeDescription], except down: [Int32], _ admin: Admin
     ) async throws -> [String] {
         let reports = try await admin.surveyNodes().reports
-        // A broker with a stalled event loop reaches no other node, which would put the blame on those.
+        // Probe through the healthiest broker: one with a stalled event loop would report all others as unreachable.
         let witness = reports.filter { $0.role == .broker && !down.contains($0.id) }
             .min { ($0.problems.count, $0.id) < ($1.problems.count, $1.id) }
         var relayed: [Int32: [String]]?
@@ -76,13 +76,13 @@ struct ClusterHealthCommand: AsyncParsableCommand {
             let own = reports.first { $0.id == node.id && $0.role == node.role }?.problems
             var problems = own ?? relayed?[node.id] ?? []
             let advice =
-                "check that it runs and can be reached at its address in `millrace cluster`"
+                "check that it is running and reachable at the address shown by `millrace cluster`"
             if !down.contains(node.id) {
                 if let witness, let relayed, relayed[node.id] == nil {
                     problems.append("it does not respond to broker \(witness.id); \(advice)")
                 } else if node.id == witness?.id, relayed == nil {
                     problems.append(
-                        "it did not report which nodes it reaches; run this command again")
+                        "it did not report which nodes it can reach; run this command again")
                 } else if own == nil, relayed == nil {
                     problems.append("it does not respond; \(advice)")
                 }

@@ -4,11 +4,13 @@ import Essentials
 import Millrace
 import Protocol
 
-/// `millrace cluster top`: who uses what.
+/// `millrace cluster top`: shows throughput per user and client ID.
 struct ClusterTopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "top", abstract: "Show which users and clients write, read and ask how much.",
-        discussion: "On a terminal it goes on until Ctrl-C; otherwise it measures for one second.")
+        commandName: "top", abstract: "Show throughput and request rates per user and client ID.",
+        discussion:
+            "On a terminal, the view refreshes until Ctrl-C. Otherwise, one 1-second sample is printed."
+    )
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -33,7 +35,7 @@ struct ClusterTopCommand: AsyncParsableCommand {
         }
     }
 
-    /// What each client has done in between at all brokers that have answered both times; the busiest first.
+    /// Returns each client's usage between two samples, busiest first, summed over the brokers that are in both.
     private static func growth(
         from old: [Int32: WireDescribeUsageResponse], to new: [Int32: WireDescribeUsageResponse]
     ) -> [(key: ClientName, value: Usage)] {
@@ -63,11 +65,11 @@ struct ClusterTopCommand: AsyncParsableCommand {
         func rate(_ count: Int64) -> Int64 {
             Int64(exactly: (Double(count) / (time / .seconds(1))).rounded()) ?? 0
         }
-        // Clients choose their names, and a terminal obeys control characters.
+        // Client IDs are untrusted input, so escape control characters before they reach the terminal.
         func cell(_ text: String) -> String {
             text.isEmpty ? "-" : String(jsonString(text).unicodeScalars.dropFirst().dropLast())
         }
-        var table = Table("USER", "CLIENT", "IN/S", "OUT/S", "REQUESTS/S", "SLOWED BY")
+        var table = Table("USER", "CLIENT", "IN/S", "OUT/S", "REQUESTS/S", "THROTTLED BY")
         var rows: [JSONValue] = []
         for (name, usage) in clients {
             table.add(
@@ -80,7 +82,7 @@ struct ClusterTopCommand: AsyncParsableCommand {
                     ("bytesInPerSecond", .integer(rate(usage.producedBytes))),
                     ("bytesOutPerSecond", .integer(rate(usage.fetchedBytes))),
                     ("requestsPerSecond", .integer(rate(usage.requests))),
-                    ("slowedBy", usage.throttledBy.isEmpty ? .null : .string(usage.throttledBy)),
+                    ("throttledBy", usage.throttledBy.isEmpty ? .null : .string(usage.throttledBy)),
                 ]))
         }
         if isLive { return Terminal.draw(table.lines) }

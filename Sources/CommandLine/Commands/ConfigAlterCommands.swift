@@ -1,13 +1,13 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace config describe`: the configs of a running cluster, and where each comes from.
+/// `millrace config describe`: shows the configs of a running cluster and their sources.
 struct ConfigDescribeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "describe",
-        abstract: "Show the configs of a topic, a broker or the whole cluster.")
+        abstract: "Show the configs of a topic, a broker or the cluster.")
 
-    @Argument(help: "The configs to show; else all.")
+    @Argument(help: "The config keys to show. Defaults to all.")
     var keys: [String] = []
 
     @OptionGroup var whose: ConfigResourceOptions
@@ -19,7 +19,7 @@ struct ConfigDescribeCommand: AsyncParsableCommand {
         let entries = try await client.withClient {
             try await Admin(client: $0).describeConfigs(of: resource, names: keys)
         }
-        var table = Table("NAME", "VALUE", "FROM", "DEFAULT")
+        var table = Table("NAME", "VALUE", "SOURCE", "DEFAULT")
         for entry in entries {
             let other = entry.defaultValue == entry.value ? "" : entry.defaultValue
             table.add(entry.name, entry.value, entry.source.rawValue, other)
@@ -38,34 +38,35 @@ struct ConfigDescribeCommand: AsyncParsableCommand {
     }
 }
 
-/// `millrace config alter`: changes configs while the cluster runs.
+/// `millrace config alter`: changes dynamic configs.
 struct ConfigAlterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "alter",
-        abstract: "Change configs of a topic, a broker or the whole cluster, all or none.",
+        abstract: "Change dynamic configs of a topic, a broker or the cluster.",
         discussion: """
-            The change is in force at once, without a restart, and outlives restarts: it goes before \
-            what a node's file says.
+            The changes are applied atomically and take effect without a restart. They persist across restarts and \
+            override the values in the nodes' configuration files.
             """)
 
     @Option(
         parsing: .singleValue,
-        help: ArgumentHelp("A new value; repeatable.", valueName: "key=value"))
+        help: ArgumentHelp("Set a config (repeatable).", valueName: "key=value"))
     var set: [String] = []
 
     @Option(
         parsing: .singleValue,
-        help: ArgumentHelp("Back to the default; repeatable.", valueName: "key"))
+        help: ArgumentHelp("Reset a config to its default (repeatable).", valueName: "key"))
     var delete: [String] = []
 
     @Option(
         parsing: .singleValue,
-        help: ArgumentHelp("Add an item to a list; repeatable.", valueName: "key=item"))
+        help: ArgumentHelp("Add an item to a list config (repeatable).", valueName: "key=item"))
     var append: [String] = []
 
     @Option(
         parsing: .singleValue,
-        help: ArgumentHelp("Remove an item from a list; repeatable.", valueName: "key=item"))
+        help: ArgumentHelp("Remove an item from a list config (repeatable).", valueName: "key=item")
+    )
     var subtract: [String] = []
 
     @OptionGroup var trial: DryRunOptions
@@ -78,7 +79,7 @@ struct ConfigAlterCommand: AsyncParsableCommand {
     func validate() throws {
         guard !(try changes).isEmpty else {
             throw ValidationError(
-                "Say what to change: --set, --delete, --append or --subtract.")
+                "Specify at least one of --set, --delete, --append and --subtract.")
         }
     }
 

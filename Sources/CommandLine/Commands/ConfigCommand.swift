@@ -2,23 +2,24 @@ import ArgumentParser
 import Configuration
 import Essentials
 
-/// `millrace config`: a node's keys and settings, and the configs that change while a cluster runs.
+/// `millrace config`: lists configuration keys and manages dynamic configs.
 struct ConfigCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
-        abstract: "List a node's keys; show and change the configs of a running cluster.",
+        abstract: "List configuration keys, and manage dynamic configs.",
         subcommands: [
             ConfigKeysCommand.self, ConfigDescribeCommand.self, ConfigAlterCommand.self,
         ], defaultSubcommand: ConfigKeysCommand.self)
 }
 
-/// `millrace config keys`, or just `millrace config`: every key of a node, or the settings one node
-/// would start with.
+/// `millrace config keys`, the default subcommand: lists all keys, or a node's effective configuration.
 struct ConfigKeysCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "keys",
-        abstract: "List every configuration key, or with --config or --set check a node's settings."
+        abstract: "List all configuration keys, or validate a node's configuration.",
+        discussion:
+            "With --config or --set, prints the node's effective configuration and the source of each value."
     )
 
     @OptionGroup var node: NodeOptions
@@ -37,7 +38,7 @@ struct ConfigKeysCommand: AsyncParsableCommand {
         let keys = NodeConfiguration.keys
         let json = keys.map { key in
             JSONValue.object([
-                ("name", .string(key.name)), ("form", .string(key.form)),
+                ("name", .string(key.name)), ("type", .string(key.form)),
                 ("default", .string(key.defaultText)),
                 ("environment", .string(key.environmentVariable)),
                 ("documentation", .string(key.documentation)),

@@ -1,24 +1,24 @@
 import ArgumentParser
 import Millrace
 
-/// Whose configs a command is about: exactly one of three options.
+/// The options that select a config resource, of which exactly one is required.
 struct ConfigResourceOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("A topic's configs.", valueName: "name"))
+    @Option(help: ArgumentHelp("Select a topic's configs.", valueName: "name"))
     var topic: String?
 
-    @Option(help: ArgumentHelp("A broker's configs.", valueName: "id"))
+    @Option(help: ArgumentHelp("Select a broker's configs.", valueName: "id"))
     var broker: Int32?
 
-    @Flag(help: "The defaults for every broker and topic that has no value of its own.")
+    @Flag(help: "Select the cluster-wide defaults for all brokers and topics.")
     var cluster = false
 
     func validate() throws {
         let count = (topic == nil ? 0 : 1) + (broker == nil ? 0 : 1) + (cluster ? 1 : 0)
         guard count == 1 else {
-            throw ValidationError("Say whose configs: one of --topic, --broker and --cluster.")
+            throw ValidationError("Specify exactly one of --topic, --broker and --cluster.")
         }
         if let broker, broker < 0 {
-            throw ValidationError("--broker takes the node id of a broker.")
+            throw ValidationError("--broker must be a broker's node ID.")
         }
     }
 
@@ -30,7 +30,7 @@ struct ConfigResourceOptions: ParsableArguments {
 }
 
 extension ConfigResource {
-    /// As a message names it.
+    /// The resource's name in messages.
     var text: String {
         switch self {
         case .topic(let name): "topic \(name)"
@@ -48,16 +48,16 @@ extension ConfigResource {
     }
 }
 
-/// Parses the `key=value` that was given for an option.
+/// Parses an option's `key=value` argument.
 func keyAndValue(_ text: String, option: String) throws(ValidationError) -> (String, String) {
     guard let separator = text.firstIndex(of: "="), separator != text.startIndex else {
-        throw ValidationError("\(option) takes key=value, not '\(text)'.")
+        throw ValidationError("\(option) expects key=value, not '\(text)'.")
     }
     return (String(text[..<separator]), String(text[text.index(after: separator)...]))
 }
 
 extension ConfigAlteration {
-    /// Parses `key=value` of an option.
+    /// Parses an option's `key=value` argument into an alteration.
     static func parse(
         _ text: String, option: String, _ operation: (String) -> Operation
     ) throws(ValidationError) -> ConfigAlteration {
@@ -65,17 +65,17 @@ extension ConfigAlteration {
         return ConfigAlteration(key, operation(value))
     }
 
-    /// Parses the key of an option that takes nothing else.
+    /// Parses an option's `key` argument into a deletion.
     static func parseKey(_ text: String, option: String) throws(ValidationError)
         -> ConfigAlteration
     {
         guard !text.isEmpty, !text.contains("=") else {
-            throw ValidationError("\(option) takes a key alone, not '\(text)'.")
+            throw ValidationError("\(option) expects a key without a value, not '\(text)'.")
         }
         return ConfigAlteration(text, .delete)
     }
 
-    /// Refuses a key that is named twice, because it is unclear which change is meant.
+    /// Rejects changes that name a key twice, which would be ambiguous.
     static func check(_ changes: [ConfigAlteration]) throws(ValidationError) {
         var seen: Set<String> = []
         for change in changes {
@@ -84,9 +84,9 @@ extension ConfigAlteration {
             case .append, .subtract: isList = true
             case .set, .delete: isList = false
             }
-            // Several items may be added to a list, or taken away.
+            // A list config may have several items appended or subtracted.
             guard seen.insert(change.name).inserted || isList else {
-                throw ValidationError("\(change.name) is changed twice; name it once.")
+                throw ValidationError("\(change.name) is specified twice; specify it once.")
             }
         }
     }
@@ -94,9 +94,9 @@ extension ConfigAlteration {
     var text: String {
         switch operation {
         case .set(let value): "\(name)=\(value)"
-        case .delete: "\(name) back to its default"
+        case .delete: "\(name) reset to its default"
         case .append(let item): "\(item) added to \(name)"
-        case .subtract(let item): "\(item) taken from \(name)"
+        case .subtract(let item): "\(item) removed from \(name)"
         }
     }
 
@@ -115,14 +115,14 @@ extension ConfigAlteration {
     }
 }
 
-/// Whether configs are changed although partitions would reject writes afterwards.
+/// The `--force` flag for config changes that would make partitions reject writes.
 struct ConfigForceOptions: ParsableArguments {
     @Flag(
-        help: "Raise min.insync.replicas even above the number of replicas that are in sync now.")
+        help: "Allow min.insync.replicas to exceed the current number of in-sync replicas.")
     var force = false
 }
 
-/// Makes the changes, or only checks them, and says so.
+/// Applies or validates config changes, and prints the result.
 func alterConfigs(
     of resource: ConfigResource, _ changes: [ConfigAlteration], dryRun: Bool, force: Bool,
     client: ClientOptions, output: OutputFormat

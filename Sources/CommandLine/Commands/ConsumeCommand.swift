@@ -3,126 +3,127 @@ import Glibc
 import Millrace
 import NIOCore
 
-/// `millrace consume TOPIC`: records to standard output.
+/// `millrace consume`: writes records to standard output.
 struct ConsumeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "consume", abstract: "Write the records of topics to standard output.",
+        commandName: "consume", abstract: "Consume records and write them to standard output.",
         discussion: """
-            Begins with the records that arrive from now on, unless told otherwise, and goes on until \
-            Ctrl-C. Records of one partition come in order; partitions are mixed.
+            By default, the command starts at the end of each partition and runs until Ctrl-C. Records are ordered \
+            within a partition, and interleaved across partitions.
 
-            With --group the partitions are shared out among all who read in that group, and the group \
-            goes on where it was: what has been written to standard output is committed. Then \
-            --from-beginning and --from-time say where to begin where nothing has been committed.
+            With --group, it joins a consumer group, resumes from the group's committed offsets, and commits records \
+            after writing them to standard output. --from-beginning and --from-time then apply only to partitions \
+            without a committed offset.
 
-            With --share the group is a queue: all its workers take records of all partitions, and each \
-            record is accepted once it has been written. --exit-at-end then ends when none has come for two seconds.
+            With --share, it joins a share group (a queue): all members receive records from all partitions, and each \
+            record is accepted after it is written. --exit-at-end then exits after 2 seconds without records.
 
-            The json format is an object a line: topic, partition, offset, timestamp, key, value, \
-            headers. Keys and values that are not UTF-8 are given as {"base64": "…"}.
+            --format json prints one object per line, with the fields topic, partition, offset, timestamp, key, value \
+            and headers. Keys and values that are not valid UTF-8 are printed as {"base64": "…"}.
 
-            A template has \(RecordTemplate.help). Records are separated only by what the template says: \
-            --format '%t-%p %o: %s\\n'.
+            A format template may contain \(RecordTemplate.help). No newline is added after a record, so include \
+            one: --format '%t-%p %o: %s\\n'.
             """)
 
-    @Argument(help: "The topics to read.")
+    @Argument(help: "The topics to consume.")
     var topics: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Read all topics whose whole name matches this regular expression, too.",
+            "Also consume all topics whose full name matches this regular expression.",
             valueName: "regex"))
     var pattern: String?
 
-    @Option(help: "Read as a member of this consumer group.")
+    @Option(help: "Join this consumer group.")
     var group: String?
 
-    @Flag(help: "Work in the share group that --group names, as on a queue.")
+    @Flag(help: "Treat --group as a share group (a queue).")
     var share = false
 
     @Flag(
         help:
-            "Leave out the records of aborted transactions, and wait for open ones; share groups always do."
+            "Use read_committed isolation: skip aborted transactions and wait for open ones. Always on with --share."
     )
     var readCommitted = false
 
     @Option(
         help: """
-            Where this command runs, by the names that broker.rack uses: it reads from replicas there, as \
-            far as the brokers' replica.selector allows.
+            The consumer's rack, matching the brokers' broker.rack. Fetches from replicas in this rack if the \
+            brokers' replica.selector allows it.
             """)
     var rack: String?
 
-    @Flag(help: "Begin with the oldest record.")
+    @Flag(help: "Start at the earliest offset.")
     var fromBeginning = false
 
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Begin with the first record since \(TimePoint.help).", valueName: "time"))
+            "Start at the first record at or after this time: \(TimePoint.help).", valueName: "time"
+        ))
     var fromTime: TimePoint?
 
-    @Option(help: "Begin at this offset, in every partition that is read.")
+    @Option(help: "Start at this offset in each partition.")
     var offset: Int64?
 
-    @Option(name: .long, parsing: .singleValue, help: "Read this partition only; repeatable.")
+    @Option(name: .long, parsing: .singleValue, help: "Consume only this partition (repeatable).")
     var partition: [Int32] = []
 
-    @Option(help: "End after this many records.")
+    @Option(help: "Exit after this many records.")
     var maxMessages: Int?
 
-    @Flag(help: "End with the last record that was committed when the command began.")
+    @Flag(help: "Exit after the last record that was committed when the command started.")
     var exitAtEnd = false
 
     @Option(
         parsing: .singleValue,
         help: ArgumentHelp(
-            "Write only records with this header; repeatable.", valueName: "name[=value]"))
+            "Print only records with this header (repeatable).", valueName: "name[=value]"))
     var header: [HeaderFilter] = []
 
     @Option(
         help: ArgumentHelp(
-            "What to write of each record: value, key-value, json or a template.",
+            "Output format: value, key-value, json or a template.",
             valueName: "format"),
         transform: { try RecordFormat($0) })
     var format = RecordFormat.value
 
-    @Option(help: "What to write between key and value; a tab unless given.")
+    @Option(help: "The separator for --format key-value. Defaults to a tab.")
     var keySeparator: String?
 
     @OptionGroup var client: ClientOptions
 
     func validate() throws {
         guard !topics.isEmpty || pattern != nil else {
-            throw ValidationError("Name a topic to read, or give a --pattern.")
+            throw ValidationError("Specify a topic or --pattern.")
         }
         guard [fromBeginning, fromTime != nil, offset != nil].count(where: { $0 }) <= 1 else {
-            throw ValidationError("Give one of --from-beginning, --from-time and --offset.")
+            throw ValidationError("Specify only one of --from-beginning, --from-time and --offset.")
         }
         if group != nil, offset != nil || !partition.isEmpty {
             throw ValidationError(
-                "A group shares out its partitions and goes on where it was: leave out --offset and"
-                    + " --partition, or see `millrace group reset-offsets`.")
+                "--offset and --partition can't be used with --group. To change the group's position, use"
+                    + " `millrace group reset-offsets`.")
         }
         if share,
             group == nil || pattern != nil || fromTime != nil || rack != nil || !header.isEmpty
         {
             throw ValidationError(
-                "--share needs --group, and takes none of --pattern, --from-time, --rack and --header."
+                "--share requires --group, and can't be used with --pattern, --from-time, --rack or --header."
             )
         }
         if !partition.isEmpty, topics.count != 1 || pattern != nil {
-            throw ValidationError("--partition is for one topic.")
+            throw ValidationError("--partition requires exactly one topic.")
         }
-        if let offset, offset < 0 { throw ValidationError("--offset must be 0 or more.") }
+        if let offset, offset < 0 { throw ValidationError("--offset must not be negative.") }
         if let maxMessages, maxMessages < 1 {
             throw ValidationError("--max-messages must be at least 1.")
         }
         if partition.contains(where: { $0 < 0 }) {
-            throw ValidationError("--partition must be 0 or more.")
+            throw ValidationError("--partition must not be negative.")
         }
         if let pattern, (try? Regex(pattern)) == nil {
-            throw ValidationError("--pattern is not a regular expression: '\(pattern)'.")
+            throw ValidationError("--pattern is not a valid regular expression: '\(pattern)'.")
         }
     }
 
@@ -141,13 +142,13 @@ struct ConsumeCommand: AsyncParsableCommand {
             await consumer.close()
             if !consumer.isEndConfirmed {
                 printError(
-                    "millrace: no controller answers the brokers, so nobody could confirm that these are"
-                        + " all committed records; the brokers agree that they are")
+                    "millrace: the brokers can't reach an active controller, so the end offsets are unconfirmed;"
+                        + " the brokers agree that these are all committed records")
             }
         }
     }
 
-    // MARK: What is read
+    // MARK: Input
 
     private func makeConsumer(_ client: MillraceClient) async throws -> Consumer {
         var configuration = ConsumerConfiguration()
@@ -156,11 +157,11 @@ struct ConsumeCommand: AsyncParsableCommand {
         if readCommitted { configuration.isolation = .readCommitted }
         configuration.onGap = { gap in
             printError(
-                "millrace: \(gap.topic)-\(gap.partition) has no records from offset \(gap.start) to"
-                    + " \(gap.end) any more")
+                "millrace: offsets \(gap.start) to \(gap.end) of \(gap.topic)-\(gap.partition) are no longer"
+                    + " available")
         }
         guard let group else {
-            // From the beginning means from what is left, even if retention is faster than the reader.
+            // With --from-beginning, skip to the log start offset if retention overtakes the consumer.
             configuration.reset = fromBeginning ? .earliest : .fail
             return try Consumer(
                 client: client, partitions: try await assignments(by: Admin(client: client)),
@@ -197,7 +198,7 @@ struct ConsumeCommand: AsyncParsableCommand {
         return assignments
     }
 
-    // MARK: What is written
+    // MARK: Output
 
     private func work(in group: String, _ client: MillraceClient) async throws {
         let worker = Worker(
@@ -237,21 +238,21 @@ struct ConsumeCommand: AsyncParsableCommand {
                 if remaining == 0 { last = record }
                 try writer.write(record, to: &sink)
             }
-            // The output is flushed after every fetch, so that records that come slowly are seen at once.
+            // Flush after every fetch, so that records of a slow topic appear immediately.
             try sink.flush()
             if sink.isBroken { break }
             if remaining == 0 {
-                // Only a part of the last fetch was written, so only that part is committed.
+                // Only part of the last fetch was written, so commit only that part.
                 if group != nil, let last { try await consumer.commit([last.commitOffset]) }
                 break
             }
-            // A member of a group goes round once more: asking for more records marks these as done.
+            // A group member iterates once more, because requesting more records marks these as processed.
             if group == nil, Interruption.isRequested { break }
         }
     }
 }
 
-/// A header that records must have, with any value or with this one.
+/// Matches records that have a header with this name and, if given, this value.
 struct HeaderFilter: ExpressibleByArgument {
     var name: String
     var value: [UInt8]?

@@ -2,11 +2,14 @@ import ArgumentParser
 import Configuration
 import Node
 
-/// `millrace controller`: one voter of the metadata quorum.
+/// `millrace controller`: runs a controller.
 struct ControllerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "controller",
-        abstract: "Run a controller, a voter of the metadata quorum, until SIGTERM.")
+        abstract: "Run a controller.",
+        discussion:
+            "Controllers form the Raft quorum that stores the cluster metadata. SIGTERM shuts it down gracefully."
+    )
 
     @OptionGroup var node: NodeOptions
 

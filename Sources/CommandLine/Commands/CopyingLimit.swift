@@ -1,12 +1,12 @@
 import Millrace
 
-/// The rate that is set for the whole cluster, above which no broker copies replicas that are being added.
+/// The cluster-wide replication throttle, which limits how fast each broker copies reassigned replicas.
 struct CopyingLimit {
     private static let names = [
         "follower.replication.throttled.rate", "leader.replication.throttled.rate",
     ]
 
-    /// What is set now, by name.
+    /// The current cluster-level values, by config name.
     private let values: [String: String]
 
     init(by admin: Admin) async throws(MillraceError) {
@@ -18,7 +18,7 @@ struct CopyingLimit {
         self.values = values
     }
 
-    /// The smaller of the two rates, in bytes a second.
+    /// The lower of the leader and follower rates.
     var bytesPerSecond: Int64? { values.values.compactMap { Int64($0) }.min() }
 
     static func set(_ bytesPerSecond: Int64, by admin: Admin) async throws(MillraceError) {
@@ -26,7 +26,7 @@ struct CopyingLimit {
             of: .cluster, names.map { ConfigAlteration($0, .set("\(bytesPerSecond)")) })
     }
 
-    /// Sets again what was set before, unless somebody has changed what took its place.
+    /// Restores these values for each config that is still set to `bytesPerSecond`.
     func restore(insteadOf bytesPerSecond: Int64, by admin: Admin) async throws(MillraceError) {
         let current = try await CopyingLimit(by: admin)
         let changes = Self.names.filter { current.values[$0] == "\(bytesPerSecond)" }.map { name in
@@ -35,12 +35,12 @@ struct CopyingLimit {
         if !changes.isEmpty { try await admin.alterConfigs(of: .cluster, changes) }
     }
 
-    /// What holds, and how to change it; nothing where nothing is set.
+    /// Lines that describe the throttle and how to change it; empty if none is set.
     var lines: [String] {
         guard let bytesPerSecond else { return [] }
         let alter = "  millrace config alter --cluster"
         return [
-            "No broker copies more than \(byteText(bytesPerSecond)) a second, until that is changed or taken away:",
+            "Replication is throttled to \(byteText(bytesPerSecond))/s per broker. To change or remove the throttle:",
             alter + Self.names.map { " --set \($0)=BYTES" }.joined(),
             alter + Self.names.map { " --delete \($0)" }.joined(),
         ]

@@ -1,17 +1,16 @@
 import Essentials
 import Millrace
 
-/// How fast brokers copy replicas that are being added, all together, and how long that will take, by how it went
-/// lately.
+/// Estimates the total copy rate and the remaining time of a reassignment from recent samples.
 struct CopyingRate {
     private struct Sample {
         var time: MonotonicTime
-        /// All that was copied since the first one.
+        /// The bytes copied since the first sample.
         var copied: Int64
         var remaining: Int64
     }
 
-    /// The oldest first.
+    /// Oldest first.
     private var samples: [Sample] = []
     private var newest: [Millrace.TopicPartition: (copied: Int64, total: Int64)] = [:]
     private static let window = Duration.seconds(20)
@@ -24,17 +23,17 @@ struct CopyingRate {
         }
         var copied = samples.last?.copied ?? 0
         for (name, before) in earlier {
-            // A partition that is no longer being moved has been copied in full.
+            // A partition that is no longer being reassigned has been copied completely.
             copied += max(0, (newest[name]?.copied ?? before.total) - before.copied)
         }
         samples.removeAll { now - $0.time > Self.window }
         samples.append(Sample(time: now, copied: copied, remaining: progress.remaining))
     }
 
-    /// `nil` while that can't be told.
+    /// The copy rate, or `nil` if it is not known yet.
     var bytesPerSecond: Int64? { perSecond { $1.copied - $0.copied } }
 
-    /// `nil` while that can't be told, or no end is in sight because clients write as fast.
+    /// The estimated remaining time, or `nil` if it is not known yet or producers write as fast as replicas copy.
     var timeLeft: Duration? {
         guard let last = samples.last, last.remaining > 0,
             let rate = perSecond({ $0.remaining - $1.remaining })
@@ -51,11 +50,11 @@ struct CopyingRate {
         return rate > 0 ? rate : nil
     }
 
-    /// What is left, how fast that gets less, and how long it takes; `nil` if nothing is left.
+    /// A summary of the remaining bytes, the rate and the remaining time; `nil` if nothing remains.
     var text: String? {
         guard let remaining = samples.last?.remaining, remaining > 0 else { return nil }
         var text = "\(byteText(remaining)) left to copy"
-        if let bytesPerSecond { text += ", \(byteText(bytesPerSecond)) a second" }
+        if let bytesPerSecond { text += " at \(byteText(bytesPerSecond))/s" }
         if let timeLeft { text += ", about \(ClockText.age(timeLeft.milliseconds))" }
         return text
     }

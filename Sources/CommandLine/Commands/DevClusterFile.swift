@@ -2,9 +2,9 @@ import Configuration
 import Essentials
 import Glibc
 
-/// `DIR/cluster.json`, which tells scripts what runs where.
+/// Writes `DIR/cluster.json`, which lists the processes of a dev cluster for scripts.
 enum ClusterFile {
-    /// - Parameter pids: the process of each node, by the node's id; none for one that is not running.
+    /// - Parameter pids: The pid of each running node, by node ID.
     static func write(_ plan: DevPlan, pids: [Int32: pid_t]) throws(CommandFailure) {
         let processes = plan.nodes.map { node in
             """
@@ -24,11 +24,10 @@ enum ClusterFile {
         try writeAtomically(text, to: plan.clusterFile)
     }
 
-    /// Waits for the nodes of an earlier `dev` that was killed; they end by themselves soon after `dev` has
-    /// ended.
+    /// Waits for the orphaned nodes of a killed `millrace dev`, which exit shortly after their parent.
     static func awaitLeftovers(of plan: DevPlan) {
         let pids = (try? BenchCluster.read(plan.clusterFile))?.processes.compactMap(\.pid) ?? []
-        // A pid may belong to another process by now; only a node has its file among its arguments.
+        // The pid may have been reused, so also check that the process has a node's config file as an argument.
         let files = Set(plan.nodes.map { $0.configurationPath[...] })
         for _ in 0..<80 {
             let isAlive = pids.contains { pid in
@@ -40,7 +39,7 @@ enum ClusterFile {
         }
     }
 
-    /// The last line of a file, for a message; `nil` if there is none.
+    /// Returns the last line of a file, or `nil` if it is empty or unreadable.
     static func lastLine(of path: String) -> String? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }

@@ -4,45 +4,49 @@ import ArgumentParser
 import Configuration
 import Glibc
 
-/// `millrace dev`: a whole cluster on this machine, one process a node.
+/// `millrace dev`: runs a local cluster with one process per node.
 struct DevCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dev",
-        abstract: "Run a cluster on this machine, each node a process of its own, until Ctrl-C.",
+        abstract: "Run a local development cluster.",
         discussion: """
-            The first start makes the data directory, later ones resume it; with more controllers than \
-            before, the new ones follow the quorum until `quorum add-voter` lets them vote. DIR/cluster.json lists \
-            the processes; each one's settings and log are in DIR/<role>-<id>. A node that died \
-            can be started by hand: millrace broker --config DIR/broker-1/node.properties
+            Each node runs as a separate process until Ctrl-C. The first run creates the data directory, and later \
+            runs resume the same cluster. Controllers that are added later join as observers; promote them with \
+            `millrace quorum add-voter`.
+
+            DIR/cluster.json lists the processes. Each node's configuration and log are in DIR/<role>-<id>. To restart \
+            a node manually, run: millrace broker --config DIR/broker-1/node.properties
             """)
 
-    @Option(help: "The number of controllers; three survive the loss of one, five of two.")
+    @Option(help: "Number of controllers. Three tolerate one failure, five tolerate two.")
     var controllers = 3
 
-    @Option(help: "The number of brokers.")
+    @Option(help: "Number of brokers.")
     var brokers = 3
 
-    @Option(help: "The number of log directories of each broker.")
+    @Option(help: "Number of log directories per broker.")
     var logDirs = 1
 
-    @Option(help: "The first broker's port; controllers get ports 10000 above.")
+    @Option(help: "The first broker's port. Controller ports start 10000 higher.")
     var port = 9092
 
     @Option(
-        help: ArgumentHelp("The directory for everything the cluster keeps.", valueName: "dir"),
+        help: ArgumentHelp("The data directory of the cluster.", valueName: "dir"),
         completion: .directory)
     var data: String
 
     @Option(
-        help: "How all listeners are protected; certificates and the like are given with --set.")
+        help:
+            "The security protocol of all listeners. Configure certificates and secrets with --set."
+    )
     var securityProtocol = SecurityProtocol.plaintext
 
-    @Flag(help: "Start a node again when it dies.")
+    @Flag(help: "Restart nodes that exit.")
     var restart = false
 
     @Option(
         name: .customLong("set"), parsing: .singleValue,
-        help: ArgumentHelp("A setting for every node; repeatable.", valueName: "key=value"))
+        help: ArgumentHelp("Set a config on every node (repeatable).", valueName: "key=value"))
     var settings: [String] = []
 
     @Option(help: .hidden)
@@ -50,20 +54,20 @@ struct DevCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard (1...99).contains(controllers) else {
-            throw ValidationError("--controllers takes a number from 1 to 99.")
+            throw ValidationError("--controllers must be between 1 and 99.")
         }
         guard (1...999).contains(brokers) else {
-            throw ValidationError("--brokers takes a number from 1 to 999.")
+            throw ValidationError("--brokers must be between 1 and 999.")
         }
         guard (1...99).contains(logDirs) else {
-            throw ValidationError("--log-dirs takes a number from 1 to 99.")
+            throw ValidationError("--log-dirs must be between 1 and 99.")
         }
         let last = 65_535 - DevPlan.controllerPortDistance - max(controllers, brokers)
         guard (1...last).contains(port) else {
             throw ValidationError(
-                "--port takes a number from 1 to \(last), so that the controllers' ports fit.")
+                "--port must be between 1 and \(last), to leave space for the controller ports.")
         }
-        guard !data.isEmpty else { throw ValidationError("--data needs a directory.") }
+        guard !data.isEmpty else { throw ValidationError("--data must not be empty.") }
     }
 
     func run() async throws {
@@ -78,12 +82,12 @@ struct DevCommand: AsyncParsableCommand {
             directory: try absolutePath(data), controllers: controllers, brokers: brokers,
             logDirectories: logDirs, port: port, securityProtocol: securityProtocol,
             settings: settings)
-        // The lock is held until the process ends, however it ends.
+        // The lock is held until the process exits.
         _ = try lock(plan.directory)
         ClusterFile.awaitLeftovers(of: plan)
         try plan.checkPorts()
         let resumed = try plan.prepare()
-        // Files that can't be used are told of here, once, and not in the log of each node.
+        // Report unusable credential files once here, instead of in every node's log.
         _ = try CallCredentials(ofNode: try plan.firstConfiguration())
         var supervisor = DevSupervisor(
             plan: plan, restart: restart, resumed: resumed, events: events)

@@ -6,9 +6,8 @@ import Quorum
 import Raft
 import Storage
 
-/// What `millrace dev` runs: every node with its id, port and directories.
+/// The layout of a dev cluster: the ID, port and directories of every node.
 struct DevPlan {
-    /// One node of the cluster.
     struct Node: Sendable, Hashable {
         var role: NodeConfiguration.Role
         var id: Int32
@@ -17,12 +16,12 @@ struct DevPlan {
         var rack: String?
         /// `DIR/<role>-<id>`.
         var directory: String
-        /// How many log directories it has.
+        /// The number of log directories.
         var logDirectories = 1
 
         var name: String { "\(role.rawValue) \(id)" }
         var dataDirectory: String { directory + "/data" }
-        /// `dataDirectory`, and the others if it has several.
+        /// All log directories, starting with `dataDirectory`.
         var dataDirectories: [String] {
             (0..<logDirectories).map { $0 == 0 ? dataDirectory : "\(dataDirectory)-\($0 + 1)" }
         }
@@ -31,15 +30,15 @@ struct DevPlan {
     }
 
     static let host = "127.0.0.1"
-    /// Controllers have ids from here on, brokers from 1.
+    /// Controller IDs start here; broker IDs start at 1.
     static let firstControllerID: Int32 = 1_001
-    /// A controller's port lies this far above a broker's.
+    /// The offset of the controller ports from the broker ports.
     static let controllerPortDistance = 10_000
 
     let directory: String
     let controllers: [Node]
     let brokers: [Node]
-    /// `key=value` for every node.
+    /// The `key=value` overrides for every node.
     let settings: [String]
     let securityProtocol: SecurityProtocol
 
@@ -68,23 +67,27 @@ struct DevPlan {
     var bootstrap: String { "\(Self.host):\(brokers.first?.port ?? 0)" }
     var clusterFile: String { directory + "/cluster.json" }
 
-    /// The settings of the first node, after `prepare`; those of security are the same for all.
+    /// Loads the first node's configuration, whose security settings all nodes share.
+    ///
+    /// Call `prepare` first.
     func firstConfiguration() throws -> NodeConfiguration {
         try NodeConfiguration.load(
             file: nodes.first?.configurationPath, environment: processEnvironment(), overrides: [])
     }
 
-    /// Names the first port that another process listens on.
+    /// Throws if another process is listening on one of the nodes' ports.
     func checkPorts() throws(CommandFailure) {
         for node in nodes
         where PortProbe.isTaken(Endpoint(host: Self.host, port: node.port)) {
             throw CommandFailure(
-                "port \(node.port), meant for \(node.name), is taken by another process; "
-                    + "stop that one, or choose other ports with --port")
+                "port \(node.port) for \(node.name) is already in use; "
+                    + "stop the process that uses it, or choose other ports with --port")
         }
     }
 
-    /// Writes every node's settings and formats what is new; `true` if the cluster was there before.
+    /// Writes every node's configuration and formats new directories.
+    ///
+    /// - Returns: Whether the cluster already existed.
     func prepare() throws -> Bool {
         var clusterID: String?
         for node in nodes {
@@ -104,17 +107,17 @@ struct DevPlan {
         return clusterID != nil
     }
 
-    /// Formats the directories for their nodes.
+    /// Formats the nodes' directories.
     ///
-    /// The controllers of a new cluster get each other as its first voters. One that comes later, or
-    /// has lost its data, joins without a vote.
+    /// The controllers of a new cluster are its initial voters. A controller that is added later, or has lost its data,
+    /// joins as an observer.
     private func format(_ cluster: String) throws {
         var directories: [Int32: DirectoryID] = [:]
         for node in controllers {
             directories[node.id] =
                 try MetaProperties.read(from: node.dataDirectory)?.directoryID ?? .random()
         }
-        // A first start that was interrupted is begun again: until a controller runs, nobody has voted.
+        // An interrupted first start can safely be redone, because no vote is cast before a controller runs.
         let isNew = try !controllers.contains { try hasRun($0) }
         let voters = VoterSet(
             controllers.map { node in
@@ -130,8 +133,7 @@ struct DevPlan {
             let isFormatted = try MetaProperties.read(from: node.dataDirectory) != nil
             if node.role == .controller, isNew || !isFormatted {
                 try makeDirectories(node.dataDirectory)
-                // The metadata is written before the properties, because a directory with properties counts
-                // as formatted.
+                // Write the metadata first, because a directory with meta.properties counts as formatted.
                 try first.write(to: node.dataDirectory)
             }
             for path in node.dataDirectories where try MetaProperties.read(from: path) == nil {
@@ -143,7 +145,7 @@ struct DevPlan {
         }
     }
 
-    /// Whether the controller was ever started with the data it has.
+    /// Returns whether the controller has ever been started with its current data.
     private func hasRun(_ node: Node) throws -> Bool {
         let fileSystem: any FileSystem = .local
         let folder = node.dataDirectory + "/" + LogDirectory.metadataFolder
@@ -151,7 +153,7 @@ struct DevPlan {
         return try fileSystem.contents(of: folder).contains { !SnapshotFile.isBootstrap($0) }
     }
 
-    /// If there are fewer controllers than before, those left may be too few of the voters to elect a leader.
+    /// Throws if there are fewer controllers than before, because the remaining voters might not form a majority.
     private func checkControllerCount(isNew: Bool) throws {
         guard !isNew else { return }
         var existing = 0
@@ -163,15 +165,15 @@ struct DevPlan {
         }
         guard existing <= controllers.count else {
             throw CommandFailure(
-                "\(directory) holds a cluster of \(existing) controllers; start it with "
+                "\(directory) contains a cluster with \(existing) controllers; start it with "
                     + "--controllers \(existing), or use another --data directory")
         }
     }
 
-    /// Writes the node's settings, after a check that it can start with them.
+    /// Validates and writes a node's configuration file.
     private func writeConfiguration(of node: Node) throws {
         let servers = controllers.map { "\(Self.host):\($0.port)" }
-        // All nodes share one machine: the brokers together take its cores once.
+        // All nodes share one machine, so divide its cores among the brokers.
         let loops = max(1, availableCores() / max(1, brokers.count))
         var lines = [
             "# Written by `millrace dev` at every start.",
@@ -183,17 +185,17 @@ struct DevPlan {
                 + node.dataDirectories.joined(separator: ",").replacing("\\", with: "\\\\"),
         ]
         if let rack = node.rack { lines.append("broker.rack=\(rack)") }
-        // One advertised address for all nodes would send every caller to the same one.
+        // A shared advertised address would send every client to the same node.
         let chosen = Set(lines.map { $0.prefix { $0 != "=" } } + ["advertised.listeners"])
         for setting in settings where chosen.contains(setting.prefix { $0 != "=" }) {
             throw CommandFailure(
-                "--set \(setting): `millrace dev` chooses \(setting.prefix { $0 != "=" }) for each node "
-                    + "itself; leave it out")
+                "--set \(setting): `millrace dev` sets \(setting.prefix { $0 != "=" }) for each node; "
+                    + "remove this option")
         }
         lines.append("num.network.threads=\(loops)")
         // There is no DNS record or load balancer to wait for on one machine.
         if node.role == .controller { lines.append("broker.stabilization.ms=1000") }
-        // The overrides are checked as such, so that an error names the argument that is wrong.
+        // Validate the overrides as overrides, so that an error names the offending argument.
         _ = try NodeConfiguration.load(
             properties: lines.joined(separator: "\n"), path: node.configurationPath,
             environment: processEnvironment(), overrides: settings)

@@ -5,20 +5,20 @@ import NIOPosix
 import Protocol
 import RPC
 
-/// Asks a starting cluster, over RPC, whether it can serve.
+/// Polls a starting dev cluster until it is ready to serve clients.
 struct DevReadiness {
     let plan: DevPlan
     let events: DevSupervisor.Events
 
-    /// What one controller knows.
+    /// The cluster's readiness, according to one controller.
     private enum Answer {
-        /// What the cluster still lacks.
+        /// A description of what the cluster is still waiting for.
         case lacks(String)
-        /// The cluster lacks nothing; names the controllers that have no vote.
+        /// The cluster is ready; the payload lists the controllers that are not voters.
         case ready(withoutVote: [DevPlan.Node])
     }
 
-    /// Reports `ready` once a controller leads and every broker is unfenced.
+    /// Emits `ready` once there is an active controller and every broker is unfenced.
     func waitUntilReady() async {
         let logger = Logger(label: "dev") { _ in SwiftLogNoOpLogHandler() }
         let credentials =
@@ -31,7 +31,7 @@ struct DevReadiness {
         }
         defer { clients.forEach { $0.close() } }
         var nextReport = SystemClock.now + .seconds(15)
-        var missing = "a controller to lead"
+        var missing = "an active controller"
         while !Task.isCancelled {
             for client in clients {
                 switch await ask(client) {
@@ -48,13 +48,13 @@ struct DevReadiness {
         }
     }
 
-    /// `nil` if this controller does not know.
+    /// Queries one controller, and returns `nil` if the request fails.
     private func ask(_ client: RPCClient) async -> Answer? {
         do {
             let quorum = try await client.call(
                 "/millrace.v1.Quorum/DescribeQuorum", WireDescribeQuorumRequest(),
                 returning: WireDescribeQuorumResponse.self, timeout: .seconds(2))
-            guard quorum.hasLeaderID else { return .lacks("a controller to lead") }
+            guard quorum.hasLeaderID else { return .lacks("an active controller") }
             let cluster = try await client.call(
                 "/millrace.v1.Admin/DescribeCluster", WireDescribeClusterRequest(),
                 returning: WireDescribeClusterResponse.self, timeout: .seconds(2))
@@ -63,7 +63,7 @@ struct DevReadiness {
             let waiting = plan.brokers.filter { !serving.contains($0.id) }
             guard waiting.isEmpty else {
                 return .lacks(
-                    waiting.map { "\($0.name) (its log: \($0.logPath))" }.joined(separator: ", "))
+                    waiting.map { "\($0.name) (log: \($0.logPath))" }.joined(separator: ", "))
             }
             let voters = Set(quorum.voters.map(\.id))
             return .ready(withoutVote: plan.controllers.filter { !voters.contains($0.id) })

@@ -2,24 +2,24 @@ import Configuration
 import Essentials
 import Glibc
 
-/// Starts the nodes of a `DevPlan`, watches them, and ends them in order.
+/// Starts, monitors and gracefully stops the nodes of a dev cluster.
 ///
-/// One task owns it; everything that happens reaches it through one queue of events.
+/// One task owns the supervisor and receives all events through a single queue.
 struct DevSupervisor {
     enum Event: Sendable {
         case stop(reason: String)
         case exited(node: Int32, pid: pid_t, ChildProcess.Exit)
         case startAgain(node: Int32)
-        /// It is time to look whether a node's log is full.
+        /// The node logs are due for a size check.
         case rotateLogs
         case waitingFor(String)
-        /// The cluster is ready; names the controllers that follow the quorum without a vote.
+        /// The cluster is ready; the payload lists the controllers that are not voters.
         case ready(withoutVote: [DevPlan.Node])
-        /// The nodes that are being stopped have used up the time they were given.
+        /// The nodes being stopped did not exit in time.
         case outOfPatience(round: Int)
     }
 
-    /// The queue of events, to which any thread may add.
+    /// The thread-safe event queue.
     struct Events: Sendable {
         let stream: AsyncStream<Event>
         private let continuation: AsyncStream<Event>.Continuation
@@ -45,19 +45,18 @@ struct DevSupervisor {
     let resumed: Bool
     let events: Events
 
-    /// How long nodes may take to end cleanly.
+    /// The time that nodes have to shut down gracefully.
     private static let patience: Duration = .seconds(20)
 
-    /// How often it is looked whether logs are full.
+    /// The interval between log size checks.
     private static let logInterval: Duration = .seconds(10)
 
     private let executable = ChildProcess.ownExecutable()
     private var pids: [Int32: pid_t] = [:]
-    /// How often each node has been started again without a pause.
+    /// The number of consecutive restarts of each node.
     private var restarts: [Int32: Int] = [:]
-    /// When each node was started.
     private var starts: [Int32: MonotonicTime] = [:]
-    /// A node that has run for this long was able to run, so its next start is not delayed.
+    /// A node that has run this long counts as stable, which resets its restart backoff.
     private static let provingTime: Duration = .seconds(2)
     private let pipeForChildren: Int32
 
@@ -68,8 +67,7 @@ struct DevSupervisor {
         self.events = events
         var ends: [Int32] = [-1, -1]
         if pipe(&ends) == 0 {
-            // The write end stays open for as long as this process lives, and nobody else has it:
-            // the end of file tells the children that this process has ended, however it ended.
+            // Only this process holds the write end, so the children read end-of-file when it exits for any reason.
             for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         }
         pipeForChildren = ends[0]
@@ -108,7 +106,7 @@ struct DevSupervisor {
                 }
                 pids[id] = nil
                 try ClusterFile.write(plan, pids: pids)
-                let text = "\(node.name) (pid \(pid)) \(exit); its log: \(node.logPath)"
+                let text = "\(node.name) (pid \(pid)) \(exit); log: \(node.logPath)"
                 if let line = ClusterFile.lastLine(of: node.logPath) {
                     say("\(text)\n  last line: \(line)")
                 } else {
@@ -120,7 +118,7 @@ struct DevSupervisor {
                     continue
                 }
                 try start(node)
-                say("\(node.name) is started again, pid \(pids[id] ?? 0)")
+                say("Restarted \(node.name), pid \(pids[id] ?? 0)")
             case .rotateLogs:
                 rotateLogs()
             case .waitingFor(let what):
@@ -148,9 +146,9 @@ struct DevSupervisor {
     private mutating func planRestart(of node: DevPlan.Node, isReady: Bool) throws {
         guard restart else {
             guard isReady else {
-                throw CommandFailure("\(node.name) ended before the cluster was ready")
+                throw CommandFailure("\(node.name) exited before the cluster was ready")
             }
-            guard !pids.isEmpty else { throw CommandFailure("every node has ended") }
+            guard !pids.isEmpty else { throw CommandFailure("all nodes have exited") }
             return
         }
         if let start = starts[node.id], SystemClock.now - start > Self.provingTime {
@@ -178,7 +176,7 @@ struct DevSupervisor {
         try ClusterFile.write(plan, pids: pids)
     }
 
-    /// Ends the brokers, which hand their partitions over to each other, and then the controllers.
+    /// Stops the brokers first, so that they can transfer their leaderships, and then the controllers.
     private mutating func stopAll() async {
         await stop(plan.brokers, round: 0)
         await stop(plan.controllers, round: 1)
@@ -200,11 +198,11 @@ struct DevSupervisor {
             case .exited(let id, let pid, let exit) where pids[id] == pid:
                 pids[id] = nil
                 if exit.code != 0, let node = plan.nodes.first(where: { $0.id == id }) {
-                    say("\(node.name) (pid \(pid)) \(exit); its log: \(node.logPath)")
+                    say("\(node.name) (pid \(pid)) \(exit); log: \(node.logPath)")
                 }
             case .outOfPatience(round):
                 for (id, pid) in pids where ids.contains(id) {
-                    say("Node \(id) (pid \(pid)) does not end; killing it")
+                    say("Node \(id) (pid \(pid)) did not shut down in time; killing it")
                     kill(pid, SIGKILL)
                 }
             case .exited, .outOfPatience, .stop, .startAgain, .rotateLogs, .waitingFor, .ready:
@@ -229,16 +227,16 @@ struct DevSupervisor {
             """)
         if (try? plan.firstConfiguration().servesConsole) != false {
             let scheme = plan.securityProtocol.usesTLS ? "https" : "http"
-            say("The console, for a browser: \(scheme)://\(plan.bootstrap)/console/")
+            say("Web console: \(scheme)://\(plan.bootstrap)/console/")
         }
         if plan.securityProtocol != .plaintext {
-            say("These commands need --profile, or --ca and a way to sign in; see their --help.")
+            say("These commands need --profile, or --ca and credentials; see their --help.")
         } else if (try? plan.firstConfiguration().authorization) != .enforce {
-            say("Security is off: everybody on this machine may do everything with this cluster.")
+            say("Security is disabled: every user of this machine has full access to the cluster.")
         }
         for node in withoutVote {
             say(
-                "\(node.name) has no vote; give it one:\n  \(program) quorum add-voter "
+                "\(node.name) is an observer; to make it a voter, run:\n  \(program) quorum add-voter "
                     + "\(node.id)@\(DevPlan.host):\(node.port)\(option)")
         }
     }

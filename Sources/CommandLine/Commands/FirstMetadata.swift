@@ -7,16 +7,14 @@ import Quorum
 import Raft
 import Storage
 
-/// What a new controller begins with, before it has a log.
+/// The contents of a new controller's bootstrap snapshot.
 struct FirstMetadata {
-    /// The first voters of a new cluster; `nil` for a controller that joins one later.
+    /// The initial voters of a new cluster, or `nil` for a controller that joins an existing one.
     var voters: VoterSet?
-    /// The level of the metadata's records; `nil` for a controller that joins a cluster.
+    /// The initial `metadata.version`, or `nil` for a controller that joins an existing cluster.
     var level: Int32?
 
-    /// Writes it where the metadata log will lie.
-    ///
-    /// Files that an interrupted format left behind are replaced.
+    /// Writes the bootstrap snapshot, replacing any files left by an interrupted format.
     func write(to metadataLogDirectory: String) throws {
         let records = level.map {
             MetadataRecord.featureLevel(name: MetadataFeatures.metadataVersion, level: $0).encoded()
@@ -32,8 +30,8 @@ struct FirstMetadata {
         for entry in text.split(separator: ",", omittingEmptySubsequences: false) {
             let entry = entry.filter { $0 != " " }
             let wrong = ValidationError(
-                "'\(entry)' is not id@host:port:directory-id; write it like"
-                    + " 1001@c1.example.com:9093:AAAAAAAAAAAAAAAAAAAAAQ, with a directory id from"
+                "'\(entry)' is not id@host:port:directory-id, for example"
+                    + " 1001@c1.example.com:9093:AAAAAAAAAAAAAAAAAAAAAQ. Generate a directory ID with"
                     + " `millrace storage random-id` for each controller.")
             guard let at = entry.firstIndex(of: "@"), let colon = entry.lastIndex(of: ":"),
                 at < colon, let id = Int32(entry[..<at]), id >= 0,
@@ -44,8 +42,8 @@ struct FirstMetadata {
             else { throw wrong }
             if voters.contains(where: { $0.id.rawValue == id || $0.directory == directory }) {
                 throw ValidationError(
-                    "--initial-controllers lists node \(id) or its directory id twice; give every"
-                        + " controller an id and a directory id of its own.")
+                    "--initial-controllers lists node \(id) or its directory ID twice; every"
+                        + " controller needs a unique node ID and directory ID.")
             }
             voters.append(
                 Voter(
@@ -53,14 +51,14 @@ struct FirstMetadata {
                     port: endpoint.port))
         }
         guard let set = VoterSet(voters) else {
-            throw ValidationError("--initial-controllers needs at least one controller.")
+            throw ValidationError("--initial-controllers must list at least one controller.")
         }
         return set
     }
 }
 
 extension SnapshotFile {
-    /// Whether a file of this name was written by a format, complete or interrupted.
+    /// Returns whether `name` is a complete or partial bootstrap snapshot.
     static func isBootstrap(_ name: String) -> Bool {
         let own = SnapshotFile.name(of: BootstrapSnapshot.id)
         return name == own || name == own + ".part"

@@ -1,12 +1,11 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace group`: consumer groups, from outside.
+/// `millrace group`: manages consumer groups and share groups.
 struct GroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group",
-        abstract:
-            "List, describe and delete consumer groups and share groups, and change how they go on.",
+        abstract: "Manage consumer groups and share groups.",
         subcommands: [
             GroupListCommand.self, GroupDescribeCommand.self, GroupResetOffsetsCommand.self,
             GroupDeleteCommand.self, GroupDeleteOffsetsCommand.self, GroupConfigureCommand.self,
@@ -40,7 +39,8 @@ struct GroupListCommand: AsyncParsableCommand {
         }
         if shared == nil {
             printError(
-                "millrace: share groups are left out, because not all their coordinators answer")
+                "millrace: share groups are omitted, because some of their coordinators did not respond"
+            )
         }
         printResult(
             output.output,
@@ -55,16 +55,17 @@ struct GroupListCommand: AsyncParsableCommand {
                 TopicPartition(topic: "__consumer_offsets", partition: $0)
             }
             throw CommandFailure(
-                "groups are missing, because no coordinator answers for \(partitions.summary)")
+                "the list is incomplete, because no coordinator responded for \(partitions.summary)"
+            )
         }
     }
 }
 
 struct GroupDeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Delete a group without members, and its offsets.")
+        commandName: "delete", abstract: "Delete an empty group and its committed offsets.")
 
-    @Argument(help: "The group's name.")
+    @Argument(help: "The group ID.")
     var group: String
 
     @OptionGroup var client: ClientOptions
@@ -88,9 +89,9 @@ struct GroupDeleteCommand: AsyncParsableCommand {
 struct GroupDeleteOffsetsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete-offsets",
-        abstract: "Forget how far a group has read in topics that no member subscribes to.")
+        abstract: "Delete a group's committed offsets for topics that no member subscribes to.")
 
-    @Argument(help: "The group's name.")
+    @Argument(help: "The group ID.")
     var group: String
 
     @Option(parsing: .singleValue, help: TopicSelection.help)
@@ -100,18 +101,19 @@ struct GroupDeleteOffsetsCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard !topic.isEmpty else { throw ValidationError("Name the topics with --topic.") }
+        guard !topic.isEmpty else { throw ValidationError("Specify at least one --topic.") }
     }
 
     func run() async throws {
         let partitions = try await client.withClient { client in
             let admin = Admin(client: client)
-            // What was committed may be of a topic that is gone.
+            // Start from the committed offsets, because their topics may have been deleted.
             let committed = try await admin.describeGroup(group).partitions
                 .filter { $0.offset != nil }.map(\.name)
                 .filter { name in topic.contains { $0.contains(name) } }
             guard !committed.isEmpty else {
-                throw CommandFailure("group '\(group)' has committed nothing there")
+                throw CommandFailure(
+                    "group '\(group)' has no committed offsets for these partitions")
             }
             let refused = try await admin.deleteOffsets(of: group, in: committed)
             try report(refused)
@@ -126,13 +128,14 @@ struct GroupDeleteOffsetsCommand: AsyncParsableCommand {
     }
 }
 
-/// Fails with what was refused, if anything was.
+/// Throws a failure that lists the rejected partitions, if there are any.
 func report(_ refused: [TopicPartition: MillraceError]) throws(CommandFailure) {
     guard !refused.isEmpty else { return }
-    // Mostly the same holds for all of them.
+    // Group by error, because it is usually the same for all partitions.
     let reasons = Dictionary(grouping: refused.keys) { refused[$0]?.message ?? "" }
         .map { "\($0.value.summary): \($0.key)" }.sorted()
-    throw CommandFailure("some partitions were refused: \(reasons.joined(separator: "; "))")
+    throw CommandFailure(
+        "the request failed for some partitions: \(reasons.joined(separator: "; "))")
 }
 
 extension TopicPartition {

@@ -2,25 +2,25 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace group describe`: where a group stands, and who reads what.
+/// `millrace group describe`: shows a group's offsets, lag, members and assignments.
 struct GroupDescribeCommand: AsyncParsableCommand {
     private static let interval = Duration.seconds(1)
 
     static let configuration = CommandConfiguration(
         commandName: "describe",
-        abstract:
-            "Show where a group stands in each partition, how far behind, and who reads what.",
+        abstract: "Show a group's offsets, lag, members and assignments.",
         discussion: """
-            OFFSET is the next record that the group reads, and WRITTEN when that was written. LAG counts \
-            the records that it has yet to read, and WAITS says for how long the first of them has waited.
+            OFFSET is the committed offset, the next record that the group consumes, and TIMESTAMP is that record's \
+            timestamp. LAG is the number of unconsumed records, and TIME LAG is the age of the oldest one.
 
-            For a share group it shows how many records are unfinished, and which worker holds which.
+            For a share group, the command shows the number of unfinished records in each partition, and which worker \
+            has acquired which records.
             """)
 
-    @Argument(help: "The group's name.")
+    @Argument(help: "The group ID.")
     var group: String
 
-    @Flag(help: "On a terminal: refresh the view every second until Ctrl-C.")
+    @Flag(help: "Refresh every second until Ctrl-C. Requires a terminal.")
     var watch = false
 
     @OptionGroup var client: ClientOptions
@@ -28,7 +28,7 @@ struct GroupDescribeCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard output.output == .text || !watch else {
-            throw ValidationError("--watch shows text only; leave --output out.")
+            throw ValidationError("--watch can't be used with --output json.")
         }
     }
 
@@ -60,7 +60,7 @@ struct GroupDescribeCommand: AsyncParsableCommand {
                     lines = [error.text]
                 }
                 lines.insert(
-                    "\(ClockText.timeOfDay(SystemClock.unixMilliseconds))    Ctrl-C ends", at: 0)
+                    "\(ClockText.timeOfDay(SystemClock.unixMilliseconds))    Ctrl-C to exit", at: 0)
                 Terminal.draw(lines)
                 try await Task.sleep(for: start + Self.interval - SystemClock.now)
             }
@@ -69,14 +69,14 @@ struct GroupDescribeCommand: AsyncParsableCommand {
 }
 
 extension GroupDescription {
-    /// The description for people.
+    /// The text output.
     var lines: [String] {
         let count = summary.memberCount
         var first = "Group \(summary.name): \(summary.state.rawValue), "
         first += count == 0 ? "no members" : counted(count, "member")
-        first += ", \(counted(lag, "record")) behind"
+        first += ", lag \(counted(lag, "record"))"
         if let lagTime, lagTime > .zero {
-            first += ", the oldest waits for \(ClockText.age(lagTime.milliseconds))"
+            first += ", time lag \(ClockText.age(lagTime.milliseconds))"
         }
         var second = summary.coordinator.map { "Coordinator: broker \($0), " } ?? ""
         second += "epoch \(epoch)"
@@ -85,14 +85,14 @@ extension GroupDescription {
         if !partitions.isEmpty { lines += [""] + partitionTable.lines }
         if !members.isEmpty { lines += [""] + memberTable.lines }
         let errors = partitions.compactMap { partition in
-            partition.error.map { "The lag of \(partition.name) is not known: \($0)" }
+            partition.error.map { "The lag of \(partition.name) is unknown: \($0)" }
         }
         return errors.isEmpty ? lines : lines + [""] + errors
     }
 
     private var partitionTable: Table {
         var table = Table(
-            "TOPIC", "PARTITION", "OFFSET", "WRITTEN", "LOG END", "LAG", "WAITS", "MEMBER")
+            "TOPIC", "PARTITION", "OFFSET", "TIMESTAMP", "LOG END", "LAG", "TIME LAG", "MEMBER")
         for partition in partitions {
             let wait = partition.lagTime.map { $0 > .zero ? ClockText.age($0.milliseconds) : "-" }
             table.add(
@@ -106,20 +106,20 @@ extension GroupDescription {
     }
 
     private var memberTable: Table {
-        var table = Table("MEMBER", "INSTANCE", "CLIENT", "HOST", "EPOCH", "HAS", "WILL HAVE")
+        var table = Table("MEMBER", "INSTANCE", "CLIENT", "HOST", "EPOCH", "ASSIGNMENT", "TARGET")
         for member in members {
             let isSettled = member.target == member.assigned
             table.add(
                 member.id, member.instanceID ?? "-",
                 member.clientID.isEmpty ? "-" : member.clientID,
                 member.host, "\(member.epoch)",
-                member.assigned.isEmpty ? "nothing" : member.assigned.summary,
-                isSettled ? "the same" : member.target.isEmpty ? "nothing" : member.target.summary)
+                member.assigned.isEmpty ? "none" : member.assigned.summary,
+                isSettled ? "same" : member.target.isEmpty ? "none" : member.target.summary)
         }
         return table
     }
 
-    /// The description for programs; `group reset-offsets --from-file` reads it too.
+    /// The JSON output, which `group reset-offsets --from-file` also reads.
     var json: JSONValue {
         let members = members.map { member in
             JSONValue.object([

@@ -2,7 +2,7 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace group configure`: how a share group hands out records.
+/// `millrace group configure`: changes a share group's delivery settings.
 struct GroupConfigureCommand: AsyncParsableCommand {
     enum Start: String, ExpressibleByArgument, CaseIterable {
         case earliest, latest
@@ -10,37 +10,38 @@ struct GroupConfigureCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "configure",
-        abstract: "Set how a share group hands out records; creates the group if it does not exist."
+        abstract: "Configure a share group, creating it if it does not exist."
     )
 
-    @Argument(help: "The group's name.")
+    @Argument(help: "The group ID.")
     var group: String
 
     @Option(
         help:
-            "Where the group begins in a partition that is new to it; else its first worker decides."
+            "The start position in partitions that the group has not consumed yet. By default, the first worker decides."
     )
     var start: Start?
 
     @Option(
-        help: "How long a worker may hold a record before another gets it; 30000 in a new group.")
+        help: "How long a worker may hold a record before it is redelivered. Initially 30000.")
     var lockMs: Int32?
 
-    @Option(help: "How often a record is delivered before it is given up; 5 in a new group.")
+    @Option(help: "Maximum delivery attempts before a record is archived (abandoned). Initially 5.")
     var maxDeliveries: Int32?
 
     @Option(
         help:
-            "The topic that gets a copy of each record that is given up, with the reason; '' for none."
+            "The topic that receives a copy of each rejected or abandoned record, with the reason. Use '' for none."
     )
     var deadLetterTopic: String?
 
-    @Flag(inversion: .prefixedNo, help: "Hand out one record of a key at a time, in their order.")
+    @Flag(
+        inversion: .prefixedNo, help: "Deliver records with the same key one at a time, in order.")
     var orderByKey: Bool?
 
     @Option(
         help:
-            "How long a released record waits after its first delivery; twice as long after each further one."
+            "The delay before a released record is redelivered. Doubles with each further attempt."
     )
     var backoffMs: Int32?
 
@@ -63,17 +64,17 @@ struct GroupConfigureCommand: AsyncParsableCommand {
     }
 }
 
-/// `millrace group redeliver`: the way back from the dead-letter topic.
+/// `millrace group redeliver`: redelivers the records listed in a share group's dead-letter topic.
 struct GroupRedeliverCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "redeliver",
-        abstract: "Deliver the records again that a share group has given up.",
+        abstract: "Redeliver a share group's dead-lettered records.",
         discussion: """
-            The dead letters that have come since the last time say which records these are. They are delivered from \
-            their own topics, to this group only. The consumer group GROUP.redeliver remembers how far that has come.
+            Reads the dead letters written since the last run, and redelivers the original records from their source \
+            topics, to this group only. Progress is stored in the consumer group GROUP.redeliver.
             """)
 
-    @Argument(help: "The group's name.")
+    @Argument(help: "The group ID.")
     var group: String
 
     @OptionGroup var client: ClientOptions
@@ -85,18 +86,18 @@ struct GroupRedeliverCommand: AsyncParsableCommand {
         }
         printResult(
             output.output,
-            json: .object([("redelivered", JSONValue(count)), ("gone", JSONValue(gone))]),
-            text: ["Records that are delivered again: \(count)"])
+            json: .object([("redelivered", JSONValue(count)), ("missing", JSONValue(gone))]),
+            text: ["Records redelivered: \(count)"])
         guard gone == 0 else {
             throw CommandFailure(
-                "\(gone) records are not in their topics any more; their dead letters are all that is left"
+                "\(gone) records are no longer in their source topics; only their dead letters remain"
             )
         }
     }
 }
 
 extension Admin {
-    /// Does something with the consumer group of this name, or else with the share group.
+    /// Runs `consumers`, and falls back to `queue` if `name` is a share group instead of a consumer group.
     func withGroup<Result>(
         _ name: String, _ consumers: () async throws -> Result,
         orQueue queue: () async throws -> Result
@@ -104,7 +105,7 @@ extension Admin {
         do {
             return try await consumers()
         } catch let error as MillraceError where error.code == .groupIDNotFound {
-            // The list is asked first, because describing a share group creates the internal topic of share groups.
+            // Check the list first, because describing a share group creates the internal share group topic.
             guard (try? await listQueues())?.contains(where: { $0.name == name }) == true else {
                 throw error
             }
@@ -116,16 +117,16 @@ extension Admin {
 extension QueueSettings {
     fileprivate var summary: String {
         var parts = [
-            "locks of \(ClockText.age(lockDuration?.milliseconds ?? 0))",
-            "\(counted(maxDeliveries ?? 0, "delivery", plural: "deliveries")) at most",
+            "lock duration \(ClockText.age(lockDuration?.milliseconds ?? 0))",
+            "max \(counted(maxDeliveries ?? 0, "delivery", plural: "deliveries"))",
         ]
         if let backoff, backoff > .zero {
-            parts.append("a back-off of \(ClockText.age(backoff.milliseconds))")
+            parts.append("backoff \(ClockText.age(backoff.milliseconds))")
         }
-        if isOrderedByKey == true { parts.append("in order by key") }
+        if isOrderedByKey == true { parts.append("ordered by key") }
         parts.append(
-            deadLetterTopic.flatMap { $0.isEmpty ? nil : "dead letters to \($0)" }
-                ?? "no dead letters")
+            deadLetterTopic.flatMap { $0.isEmpty ? nil : "dead-letter topic \($0)" }
+                ?? "no dead-letter topic")
         return parts.joined(separator: ", ")
     }
 
@@ -144,10 +145,9 @@ extension QueueSettings {
 extension QueueDescription {
     var lines: [String] {
         var progress = Table(
-            "TOPIC", "PARTITION", "DONE BELOW", "READ TO", "UNFINISHED", "DELAYED", "BEHIND KEY",
-            "GIVEN UP",
-            "MISSED")
-        var held = Table("TOPIC", "PARTITION", "OFFSETS", "WORKER", "HELD FOR", "DELIVERY")
+            "TOPIC", "PARTITION", "START OFFSET", "NEXT OFFSET", "UNFINISHED", "DELAYED",
+            "WAITING FOR KEY", "ARCHIVED", "EXPIRED")
+        var held = Table("TOPIC", "PARTITION", "OFFSETS", "WORKER", "LOCKED FOR", "DELIVERY COUNT")
         for state in partitions {
             let name = [state.name.topic, "\(state.name.partition)"]
             let counts = [
@@ -182,7 +182,7 @@ extension QueueDescription {
                 JSONValue.object([
                     ("offset", JSONValue($0.offsets.lowerBound)),
                     ("count", JSONValue($0.offsets.count)),
-                    ("worker", .string($0.worker)), ("since", JSONValue($0.since)),
+                    ("worker", .string($0.worker)), ("lockedAt", JSONValue($0.since)),
                     ("deliveryCount", JSONValue($0.deliveryCount)),
                 ])
             }
@@ -192,9 +192,9 @@ extension QueueDescription {
                 ("startOffset", JSONValue(state.startOffset)),
                 ("nextOffset", JSONValue(state.nextOffset)),
                 ("unfinished", JSONValue(state.unfinished)), ("delayed", JSONValue(state.delayed)),
-                ("behindKey", JSONValue(state.behindKey)),
-                ("givenUp", JSONValue(state.givenUp)), ("missed", JSONValue(state.missed)),
-                ("held", .array(held)),
+                ("waitingForKey", JSONValue(state.behindKey)),
+                ("archived", JSONValue(state.givenUp)), ("expired", JSONValue(state.missed)),
+                ("locked", .array(held)),
             ])
         }
         let blocked = blocked.map {

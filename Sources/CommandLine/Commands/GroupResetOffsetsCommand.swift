@@ -2,46 +2,47 @@ import ArgumentParser
 import func Essentials.counted
 import Millrace
 
-/// `millrace group reset-offsets`: where a group goes on.
+/// `millrace group reset-offsets`: resets a consumer group's committed offsets.
 struct GroupResetOffsetsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reset-offsets",
-        abstract: "Change where a group goes on, while it has no members.",
+        abstract: "Reset a consumer group's offsets.",
         discussion: """
-            Without --topic it changes every partition in which the group has committed an offset. A \
-            group that does not exist yet is made.
+            The group must have no active members, and is created if it does not exist. Without --topic, the command \
+            resets every partition for which the group has a committed offset.
 
-            A file has a line topic,partition,offset for each partition, or is the output of \
+            --from-file reads either CSV lines of the form topic,partition,offset or the output of \
             `millrace group describe --output json`.
             """)
 
-    @Argument(help: "The group's name.")
+    @Argument(help: "The group ID.")
     var group: String
 
     @Option(parsing: .singleValue, help: TopicSelection.help)
     var topic: [TopicSelection] = []
 
-    @Flag(help: "Go on with the oldest record.")
+    @Flag(help: "Reset to the earliest offset.")
     var toEarliest = false
 
-    @Flag(help: "Go on with what arrives from now on.")
+    @Flag(help: "Reset to the latest offset.")
     var toLatest = false
 
-    @Option(help: "Go on at this offset.")
+    @Option(help: "Reset to this offset.")
     var toOffset: Int64?
 
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Go on with the first record since \(TimePoint.help).", valueName: "time"))
+            "Reset to the first record at or after this time: \(TimePoint.help).", valueName: "time"
+        ))
     var toTime: TimePoint?
 
     @Option(
         parsing: .unconditional,
-        help: "Skip this many records in each partition; a negative number goes back.")
+        help: "Shift each offset by this many records. A negative number rewinds.")
     var shiftBy: Int64?
 
-    @Option(help: ArgumentHelp("Go on at the offsets in this file.", valueName: "file"))
+    @Option(help: ArgumentHelp("Reset to the offsets in this file.", valueName: "file"))
     var fromFile: String?
 
     @OptionGroup var trial: DryRunOptions
@@ -52,10 +53,10 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
     func validate() throws {
         guard goals.count + (fromFile == nil ? 0 : 1) == 1 else {
             throw ValidationError(
-                "Say where to go on, in one way: --to-earliest, --to-latest, --to-offset, --to-time,"
-                    + " --shift-by or --from-file.")
+                "Specify exactly one of --to-earliest, --to-latest, --to-offset, --to-time,"
+                    + " --shift-by and --from-file.")
         }
-        if let toOffset, toOffset < 0 { throw ValidationError("--to-offset must be 0 or more.") }
+        if let toOffset, toOffset < 0 { throw ValidationError("--to-offset must not be negative.") }
     }
 
     private enum Goal {
@@ -66,7 +67,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         case shift(Int64)
     }
 
-    /// What the options say, but for a file.
+    /// The reset targets given as options, excluding `--from-file`.
     private var goals: [Goal] {
         [
             toEarliest ? .earliest : nil, toLatest ? .latest : nil, toOffset.map { .offset($0) },
@@ -96,9 +97,9 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         show(changes)
     }
 
-    /// Where the group stands now.
+    /// Returns the group's committed offsets.
     ///
-    /// - Throws: who its members are, if it has any.
+    /// - Throws: `CommandFailure` if the group has active members.
     private func committedOffsets(by admin: Admin) async throws -> [TopicPartition: Int64] {
         let description: GroupDescription
         do throws(MillraceError) {
@@ -113,7 +114,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
             }
             let rest = description.members.count - members.count
             throw CommandFailure(
-                "group '\(group)' has members, which would go on from where they are; stop them first: "
+                "group '\(group)' has active members; stop them before resetting offsets: "
                     + members.joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : ""))
         }
         var offsets: [TopicPartition: Int64] = [:]
@@ -121,7 +122,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         return offsets
     }
 
-    /// What is wanted in each partition that is meant.
+    /// Returns the reset target of each selected partition.
     private func goals(
         from committed: [TopicPartition: Int64], by admin: Admin
     ) async throws -> [TopicPartition: Goal] {
@@ -130,7 +131,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
                 topic.isEmpty || topic.contains { $0.contains(name) }
             }
             guard !offsets.isEmpty else {
-                throw CommandFailure("\(fromFile) has no offsets of the partitions that are meant")
+                throw CommandFailure("\(fromFile) contains no offsets for the selected partitions")
             }
             return offsets.mapValues { .offset($0) }
         }
@@ -143,8 +144,8 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         if case .shift = goal { names.formIntersection(committed.keys) }
         guard !names.isEmpty else {
             throw CommandFailure(
-                "group '\(group)' has committed nothing there"
-                    + (topic.isEmpty ? "; name the topics with --topic" : ""))
+                "group '\(group)' has no committed offsets for these partitions"
+                    + (topic.isEmpty ? "; specify the topics with --topic" : ""))
         }
         return Dictionary(uniqueKeysWithValues: names.map { ($0, goal) })
     }
@@ -164,7 +165,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
             case .latest: end
             case .offset(let offset): offset
             case .time(let time): try await find(.timestamp(time.milliseconds)) ?? end
-            // Going back by more than there is means to the beginning.
+            // A shift beyond either end of the log is clamped.
             case .shift(let count):
                 min(max((old ?? start).addingReportingOverflow(count).partialValue, start), end)
             }
@@ -172,7 +173,7 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
     }
 
     private func show(_ changes: [OffsetChange]) {
-        var table = Table("TOPIC", "PARTITION", "OFFSET", "NEW", "REPLAYS", "SKIPS")
+        var table = Table("TOPIC", "PARTITION", "OFFSET", "NEW OFFSET", "REPLAYED", "SKIPPED")
         for change in changes {
             table.add(
                 change.name.topic, "\(change.name.partition)", change.old.map { "\($0)" } ?? "-",
@@ -182,8 +183,8 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
         let skipped = changes.reduce(0) { $0 + $1.skipped }
         let outcome =
             trial.dryRun
-            ? "would read \(counted(replayed, "record")) again and skip"
-            : "reads \(counted(replayed, "record")) again and skips"
+            ? "would replay \(counted(replayed, "record")) and skip"
+            : "will replay \(counted(replayed, "record")) and skip"
         printResult(
             output.output,
             json: .object([
@@ -194,28 +195,28 @@ struct GroupResetOffsetsCommand: AsyncParsableCommand {
             text: table.lines + ["Group \(group) \(outcome) \(skipped)"])
         for change in changes where change.new != change.wanted {
             printError(
-                "millrace: \(change.name) has offsets \(change.start) to \(change.end), so"
-                    + " \(change.new) takes the place of \(change.wanted)")
+                "millrace: offset \(change.wanted) is out of range for \(change.name) (\(change.start) to"
+                    + " \(change.end)); using \(change.new)")
         }
     }
 }
 
-/// A group's old and new place in a partition.
+/// A group's old and new offset in one partition.
 struct OffsetChange {
     var name: TopicPartition
-    /// `nil` if the group had committed nothing.
+    /// `nil` if the group had no committed offset.
     var old: Int64?
     var wanted: Int64
-    /// The partition's offsets.
+    /// The partition's earliest offset; `end` is its latest.
     var start: Int64
     var end: Int64
 
-    /// The nearest that there is to what is wanted.
+    /// The requested offset, clamped to the partition's range.
     var new: Int64 { min(max(wanted, start), end) }
 
-    /// Records that the group had read, and reads again.
+    /// The number of records that the group will consume again.
     var replayed: Int64 { old.map { max(0, min($0, end) - new) } ?? 0 }
-    /// Records that the group had not read, and never does.
+    /// The number of unconsumed records that the group will skip.
     var skipped: Int64 { old.map { max(0, new - max($0, start)) } ?? 0 }
 
     var json: JSONValue {

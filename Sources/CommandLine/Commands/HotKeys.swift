@@ -2,12 +2,12 @@ import func Essentials.counted
 import Millrace
 import NIOCore
 
-/// The keys that the newest records of some partitions have most.
+/// Samples the latest records of some partitions to find the keys with the most bytes.
 struct HotKeys {
     private struct Key: Hashable {
         var topic: String
         var partition: Int32
-        /// `nil` for records without one.
+        /// `nil` for records without a key.
         var bytes: ByteBuffer?
     }
 
@@ -16,13 +16,13 @@ struct HotKeys {
         var bytes = 0
     }
 
-    /// How many records were read.
+    /// The number of records sampled.
     private(set) var recordCount = 0
     private var byteCount = 0
     private var partitions: [TopicPartition] = []
     private var counts: [Key: Count] = [:]
 
-    /// - Parameter records: how many to read in all.
+    /// - Parameter records: The total number of records to sample.
     init(
         of busy: some Collection<PartitionLoadDescription>, records: Int, client: MillraceClient
     ) async throws {
@@ -41,7 +41,7 @@ struct HotKeys {
         guard !assignments.isEmpty else { return }
         var configuration = ConsumerConfiguration()
         configuration.stopsAtEnd = true
-        // Retention may be faster than this reader.
+        // Retention may overtake this consumer.
         configuration.reset = .earliest
         let consumer = try Consumer(
             client: client, partitions: assignments, configuration: configuration)
@@ -53,7 +53,7 @@ struct HotKeys {
         let bytes = (record.key?.readableBytes ?? 0) + (record.value?.readableBytes ?? 0)
         recordCount += 1
         byteCount += bytes
-        // A copy, since the record is a view of its whole batch.
+        // Copy the key, because the record's buffer retains its whole batch.
         let key = Key(
             topic: record.topic, partition: record.partition,
             bytes: record.key.map { ByteBuffer(bytes: $0.readableBytesView) })
@@ -61,7 +61,7 @@ struct HotKeys {
         counts[key]?.bytes += bytes
     }
 
-    /// Those with the most bytes first.
+    /// Returns the top keys by bytes.
     private func hottest(_ limit: Int) -> [(key: Key, count: Count)] {
         let ranked = counts.map { (key: $0.key, count: $0.value, name: name(of: $0.key)) }
             .sorted { left, right in
@@ -76,7 +76,7 @@ struct HotKeys {
     }
 
     func lines(_ limit: Int) -> [String] {
-        guard recordCount > 0 else { return ["The busiest partitions have no records to look at."] }
+        guard recordCount > 0 else { return ["The busiest partitions have no records to sample."] }
         var table = Table("KEY", "PARTITION", "RECORDS", "BYTES", "SHARE OF BYTES")
         for (key, count) in hottest(limit) {
             let name = name(of: key)
@@ -85,7 +85,7 @@ struct HotKeys {
                 "\(count.records)", byteText(Int64(count.bytes)), percentText(share(count)))
         }
         return table.lines + [
-            "These keys are those of the newest \(counted(recordCount, "record")) in "
+            "Keys were sampled from the latest \(counted(recordCount, "record")) in "
                 + "\(partitions.summary)."
         ]
     }

@@ -4,7 +4,7 @@ import Millrace
 import NIOCore
 import RPC
 
-/// A record as `millrace consume --format json` writes it, one object a line.
+/// A record parsed from one line of `millrace consume --format json` output.
 struct JSONRecord {
     private(set) var partition: Int32?
     private(set) var key: ByteBuffer?
@@ -12,7 +12,7 @@ struct JSONRecord {
     private(set) var headers: [RecordHeader] = []
     private(set) var timestamp: Int64?
 
-    /// - Throws: what is wrong with the line, for its author.
+    /// - Throws: `CommandFailure` if the line is not a valid record.
     init(_ line: ByteBuffer) throws(CommandFailure) {
         do throws(Failure) {
             self = try JSONReader.read(line) { reader throws(Failure) in
@@ -21,7 +21,7 @@ struct JSONRecord {
         } catch {
             let isJSON = Self.isJSON(line)
             let start = String(decoding: line.readableBytesView.prefix(60), as: UTF8.self)
-            throw CommandFailure(isJSON ? error.message : "this is not valid JSON: \(start)")
+            throw CommandFailure(isJSON ? error.message : "invalid JSON: \(start)")
         }
     }
 
@@ -50,23 +50,23 @@ struct JSONRecord {
                     headers.append(try Self.header(&reader))
                 }
             case "timestamp": timestamp = try Self.integer(&reader, name)
-            // The topic is that of the command, and the offset a new one.
+            // The command chooses the topic, and the broker assigns a new offset.
             case "topic", "offset": try reader.skipValue()
             default:
                 throw Failure(
                     .invalidRequest,
-                    "a record has no field \"\(name)\"; it has key, value, headers, timestamp and partition"
+                    "unknown field \"\(name)\"; expected key, value, headers, timestamp or partition"
                 )
             }
         }
-        // Without this check a misspelt name would delete a key.
+        // Require the field, so that an omitted value does not become a tombstone by accident.
         guard hasValue else {
-            throw Failure(.invalidRequest, "`value` is missing; null deletes the key")
+            throw Failure(.invalidRequest, "`value` is missing; use null for a tombstone")
         }
     }
 
     private static func needs(_ name: String, _ kind: String) -> Failure {
-        Failure(.invalidRequest, "`\(name)` has to be \(kind)")
+        Failure(.invalidRequest, "`\(name)` must be \(kind)")
     }
 
     private static func integer<Value: FixedWidthInteger>(
@@ -77,7 +77,7 @@ struct JSONRecord {
             return nil
         }
         guard let value = Value(String(buffer: try reader.readText())) else {
-            throw needs(name, "a whole number")
+            throw needs(name, "an integer")
         }
         return value
     }
@@ -97,7 +97,7 @@ struct JSONRecord {
         return header
     }
 
-    /// A string, `{"base64": "…"}` for bytes that are none, or null.
+    /// Reads a string, `{"base64": "…"}` for binary data, or null.
     private static func bytes(
         _ reader: inout JSONReader, _ name: String
     ) throws(Failure) -> ByteBuffer? {
@@ -121,7 +121,7 @@ struct JSONRecord {
         }
     }
 
-    /// Takes both alphabets of base64, with or without padding; `nil` if the text is in neither.
+    /// Decodes standard or URL-safe base64, with or without padding.
     private static func decodeBase64(_ text: ByteBuffer) -> ByteBuffer? {
         var digits = text.readableBytesView.map { digit in
             digit == UInt8(ascii: "-")

@@ -1,25 +1,25 @@
 import Essentials
 import Millrace
 
-/// Asks the active controller, through any node, and finds out what is known when there is none.
+/// Sends a request to the active controller, and falls back to polling all nodes if there is none.
 ///
-/// For the commands that matter most when the quorum is lost: something is said within two seconds.
+/// This lets the commands that diagnose a lost quorum print something within two seconds.
 struct LeaderInquiry {
     enum Finding<Answer> {
         case answered(Answer)
-        /// No controller leads, and the voters that are up are too few to elect one.
+        /// There is no active controller, and too few voters are up to elect one or the election timed out.
         case leaderless(ClusterSurvey)
     }
 
-    /// How long to wait for an election, or for nodes that are about to start.
+    /// The time to wait for an election, or for nodes that are starting.
     private static let patience = Duration.seconds(10)
-    /// How long the first question may take, and how long all nodes have to answer after it.
+    /// The timeouts of the first request and of the poll of all nodes that follows it.
     private static let firstLimit = Duration.seconds(1)
     private static let surveyLimit = Duration.milliseconds(900)
 
     let admin: Admin
 
-    /// - Parameter question: asks within the given time.
+    /// - Parameter request: Sends the request with the given timeout.
     func ask<Answer>(
         _ question: (Duration) async throws(MillraceError) -> Answer
     ) async throws -> Finding<Answer> {
@@ -45,12 +45,12 @@ struct LeaderInquiry {
                 hasSaid = true
                 printError(
                     survey.reports.isEmpty
-                        ? "millrace: still trying: no node answers yet"
-                        : "millrace: no controller leads at the moment; \(survey.livingVoters.count) of "
-                            + "\(survey.voters.count) voters are up, which is enough: waiting for "
-                            + "their election")
+                        ? "millrace: retrying: no node has responded yet"
+                        : "millrace: no active controller; \(survey.livingVoters.count) of "
+                            + "\(survey.voters.count) voters are up, which is a majority; waiting for "
+                            + "an election")
             }
-            // A cluster under load may need longer.
+            // A loaded cluster may need a longer timeout.
             limit = min(limit * 2, max(end - SystemClock.now, Self.firstLimit))
         }
     }

@@ -5,29 +5,29 @@ import NIOCore
 import Records
 import Storage
 
-/// `millrace log`: looks into log files, without a cluster.
+/// `millrace log`: inspects log files offline.
 struct LogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "log", abstract: "Look into the files of logs, and check them.",
+        commandName: "log", abstract: "Inspect and verify log files offline.",
         subcommands: [LogDumpCommand.self, LogVerifyCommand.self])
 }
 
-/// `millrace log dump`: what is in segments and indexes.
+/// `millrace log dump`: prints the contents of segment and index files.
 struct LogDumpCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "dump", abstract: "Print the batches of segments, or the entries of indexes.",
-        discussion: "Exits with 1 when something is wrong with a file.")
+        commandName: "dump", abstract: "Print the contents of log segments and indexes.",
+        discussion: "Exits with status 1 if a file is corrupt or unreadable.")
 
-    @Argument(help: "Segments (.log) and indexes (.index, .timeindex).")
+    @Argument(help: "Segment (.log) and index (.index, .timeindex) files.")
     var files: [String]
 
-    @Flag(help: "Read every record too, and print only what is wrong.")
+    @Flag(help: "Decode every record, and print only problems.")
     var verify = false
 
-    @Flag(help: "Print the records as well.")
+    @Flag(help: "Also print the records of each batch.")
     var records = false
 
-    @Flag(help: "Print the entries of each segment's indexes as well.")
+    @Flag(help: "Also print the index entries of each segment.")
     var index = false
 
     @OptionGroup var output: OutputOptions
@@ -35,7 +35,7 @@ struct LogDumpCommand: ParsableCommand {
     func run() throws {
         var isSound = true
         for file in files {
-            // Otherwise a name that was mistyped is taken for a file that does not belong into a log.
+            // Check this first, or a mistyped name would be reported as an unrecognized file type.
             guard access(file, F_OK) == 0 else {
                 isSound = false
                 finding(file, systemMessage(errno))
@@ -68,7 +68,7 @@ struct LogDumpCommand: ParsableCommand {
         }
     }
 
-    /// Returns whether every record could be read.
+    /// Dumps a segment, and returns whether it is valid.
     private func dump(_ file: String) throws(LogError) -> Bool {
         var isSound = true
         var reader = try SegmentFileReader(file)
@@ -95,7 +95,7 @@ struct LogDumpCommand: ParsableCommand {
         if index {
             for suffix in ["index", "timeindex"] {
                 let path = String(file.dropLast(3)) + suffix
-                // The segment that is being written has no index files yet.
+                // The active segment has no index files yet.
                 let size = try? LocalFileSystem().size(of: path)
                 if size != nil { try dumpIndex(path) }
             }
@@ -159,16 +159,16 @@ struct LogDumpCommand: ParsableCommand {
     }
 }
 
-/// `millrace log verify`: checks everything in a directory.
+/// `millrace log verify`: checks log directories for corruption.
 struct LogVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Check everything in log directories, offline.",
-        discussion: "The node that they belong to must be stopped. Exits with 1 on a finding.")
+        commandName: "verify", abstract: "Check log directories for corruption.",
+        discussion: "Stop the node first. Exits with status 1 if a problem is found.")
 
-    @Argument(help: "Log directories, or single partitions' folders.")
+    @Argument(help: "Log directories, or directories of individual partitions.")
     var directories: [String]
 
-    @Flag(help: "Offsets may be missing between batches, as they are after compaction.")
+    @Flag(help: "Allow offset gaps between batches, as left by compaction.")
     var allowGaps = false
 
     @OptionGroup var output: OutputOptions
@@ -184,7 +184,7 @@ struct LogVerifyCommand: ParsableCommand {
         }
         let findings = inspection.findings
         let summary =
-            "\(counted(findings.count, "finding")) in \(counted(inspection.segmentCount, "segment")),"
+            "\(counted(findings.count, "problem")) in \(counted(inspection.segmentCount, "segment")),"
             + " \(counted(inspection.batchCount, "batch", plural: "batches")), \(byteText(Int64(inspection.byteCount)))"
         printResult(
             output.output,

@@ -1,11 +1,10 @@
 import Glibc
 
-/// Keeps the log of a node from growing without end: what is full becomes the old log, in place of the last one.
+/// Rotates a dev node's log file by copying and truncating it, keeping one old file.
 ///
-/// The node appends to the same file all the time, so its content is copied and then cut off. A message that is written
-/// between the end of the copy and the cut is lost; that is a matter of microseconds.
+/// The node keeps the file open. A message written in the microseconds between the copy and the truncation is lost.
 enum LogRotation {
-    /// A node's log and its old log have about so many bytes each, at most.
+    /// The approximate maximum size of the current and of the old file.
     static let maxBytes = 50 << 20
 
     static func rotate(_ path: String, maxBytes: Int = LogRotation.maxBytes) throws(CommandFailure)
@@ -32,7 +31,7 @@ enum LogRotation {
             }
         }
         guard ftruncate(log, 0) == 0, rename(temporary, path + ".old") == 0 else {
-            throw CommandFailure("can't put \(path) aside: \(systemMessage(errno))")
+            throw CommandFailure("can't rotate \(path): \(systemMessage(errno))")
         }
     }
 }

@@ -1,6 +1,6 @@
 import Millrace
 
-/// A metadata quorum without a leader, in words: what is known, from whom, since when, and what to do.
+/// Describes a metadata quorum without a leader: the state of each voter, and how to recover.
 struct LostQuorum {
     let survey: ClusterSurvey
 
@@ -14,14 +14,15 @@ struct LostQuorum {
         "\(survey.livingVoters.count) of \(survey.voters.count) voters"
     }
 
-    /// The one line for standard error.
+    /// A one-line summary for standard error.
     var summary: String {
         guard !survey.voters.isEmpty else {
             return
-                "no controller leads, and no node that answers knows the voters; start the controllers"
+                "no active controller, and no reachable node knows the voters; start the controllers"
         }
         guard !survey.canElect else {
-            return "no controller leads, though \(count) are up, which is enough; see their logs"
+            return
+                "no active controller, although \(count) are up, which is a majority; check their logs"
         }
         let needed = survey.majority - survey.livingVoters.count
         let what =
@@ -30,30 +31,30 @@ struct LostQuorum {
             : missing.count == 1 ? "this controller" : "these controllers"
         let names = missing.map { "\($0.id) at \($0.address)" }.joined(separator: ", ")
         return
-            "no controller leads: \(count) are up, and \(survey.majority) are needed; start \(what): "
+            "no active controller: \(count) are up, and \(survey.majority) are needed; start \(what): "
             + names
     }
 
-    /// What to do, and what goes on meanwhile.
+    /// The impact of the outage, and the steps to recover.
     var advice: [String] {
         var lines = [
-            "Brokers go on serving the partitions they lead. Until a controller leads, nothing fails over,"
-                + " no broker can join, and topics and configs can't be changed."
+            "Brokers keep serving the partitions they lead. Without an active controller, leaders can't fail over,"
+                + " brokers can't join, and topics and configs can't be changed."
         ]
         let stopped = missing.filter { !survey.hasOtherDirectory($0) }
         if !stopped.isEmpty {
             lines.append(
-                "Start the missing controllers on their old disks: millrace controller --config FILE."
-                    + " Leave the brokers running, and format nothing.")
+                "Start the missing controllers on their original disks: millrace controller --config FILE."
+                    + " Leave the brokers running, and do not format any directory.")
         }
-        // R28: the page for lost disks is named only if the voters that may still have theirs are too few.
+        // R28: point to disaster recovery only if the voters that may still have their disks are not a majority.
         let replaced = survey.voters.filter(survey.hasOtherDirectory)
         if survey.voters.count - replaced.count < survey.majority, !replaced.isEmpty {
             lines.append(
-                "These controllers run with other directories than those that vote: "
+                "These controllers run with a different directory ID than the one in the voter set: "
                     + replaced.map { "\($0.id)" }.joined(separator: ", ")
-                    + ". Check that their disks are mounted. If the disks are lost for good, see"
-                    + " Deploy/lost-quorum.md.")
+                    + ". Check that their disks are mounted. If the disks are permanently lost, see"
+                    + " Deploy/disaster-recovery.md.")
         }
         for report in survey.reports.sorted(by: { $0.id < $1.id }) where report.role == .controller
         {
@@ -62,39 +63,38 @@ struct LostQuorum {
         return lines
     }
 
-    /// The last leader that any of the nodes knows of.
+    /// The last leader known to any node.
     var lastLeader: String {
-        guard let id = survey.lastLeader else { return "not known" }
+        guard let id = survey.lastLeader else { return "unknown" }
         return "\(id), epoch \(survey.leaderEpoch ?? 0)\(heard(id).map { ", \($0)" } ?? "")"
     }
 
-    /// When a voter was last heard from, and by whom; `nil` if never.
+    /// Describes the last contact of any node with a voter, or returns `nil` if there was none.
     private func heard(_ id: Int32) -> String? {
         survey.contact(with: id).map { contact in
-            "last heard from \(ClockText.age(contact.milliseconds)) ago by \(name(contact.witness))"
+            "last seen \(ClockText.age(contact.milliseconds)) ago by \(name(contact.witness))"
         }
     }
 
     private func name(_ report: NodeReport) -> String { "\(report.role.rawValue) \(report.id)" }
 
-    /// A voter's state, by itself if it answers.
+    /// Returns a voter's state, as reported by the voter if it is reachable.
     func state(of voter: NodeReport.Voter) -> String {
         if let report = survey.report(of: voter) { return report.quorumState }
-        return survey.hasOtherDirectory(voter) ? "lost its disk" : "unreachable"
+        return survey.hasOtherDirectory(voter) ? "disk lost" : "unreachable"
     }
 
-    /// What else the output says of a voter.
     private func remark(on voter: NodeReport.Voter) -> String {
         if let report = survey.report(of: voter) {
             let heard = report.heardVoters.map { "\($0)" }
-            return "log end \(report.logEndOffset), epoch \(report.leaderEpoch); hears "
+            return "log end \(report.logEndOffset), epoch \(report.leaderEpoch); in contact with "
                 + (heard.isEmpty ? "no other voter" : heard.joined(separator: ", "))
         }
-        return heard(voter.id) ?? "nobody that answers has heard from it"
+        return heard(voter.id) ?? "not seen by any reachable node"
     }
 
     var voterTable: [String] {
-        var table = Table("VOTER", "ADDRESS", "STATE", "KNOWN")
+        var table = Table("VOTER", "ADDRESS", "STATE", "DETAILS")
         for voter in survey.voters.sorted(by: { $0.id < $1.id }) {
             table.add("\(voter.id)", "\(voter.address)", state(of: voter), remark(on: voter))
         }
@@ -112,13 +112,13 @@ struct LostQuorum {
                     ("state", .string(state(of: voter))),
                     ("leaderEpoch", JSONValue(report?.leaderEpoch)),
                     ("logEndOffset", JSONValue(report?.logEndOffset)),
-                    ("lastHeardMs", JSONValue(contact?.milliseconds)),
-                    ("lastHeardBy", JSONValue(contact?.witness.id)),
+                    ("lastContactMs", JSONValue(contact?.milliseconds)),
+                    ("lastContactBy", JSONValue(contact?.witness.id)),
                 ])
             })
     }
 
-    /// What `quorum status` shows in place of the leader's view.
+    /// Prints the output of `quorum status` for a quorum without a leader.
     func printStatus(_ output: OutputFormat) {
         let best = survey.best
         printResult(
@@ -133,7 +133,7 @@ struct LostQuorum {
                 ("advice", .array(([summary] + advice).map { .string($0) })),
             ]),
             text: [
-                "Cluster id:       \(best?.clusterID ?? "not known")",
+                "Cluster id:       \(best?.clusterID ?? "unknown")",
                 "Leader id:        none",
                 "Last leader:      \(lastLeader)",
                 "Voters up:        \(count), and \(survey.majority) are needed to elect a leader",

@@ -8,19 +8,19 @@ import Quorum
 import Raft
 import Storage
 
-/// Builds an image of a given size with the controller's own commands, and measures work on it.
+/// Builds a metadata image of a given size through controller commands, and benchmarks operations on it.
 struct MetadataBench {
     struct Shape {
         var partitions: Int
         var brokers: Int
         var partitionsPerTopic: Int
-        /// How many partitions broker 1 leads.
+        /// The number of partitions led by broker 1, which is fenced.
         var ledByVictim: Int
-        /// Small changes of each kind.
+        /// The number of small changes of each kind.
         var changes: Int
     }
 
-    /// Microseconds each, decided, encoded and applied.
+    /// The microseconds per change, including the decision, encoding and replay.
     struct SmallChanges {
         var alterISR: Double
         var createTopic: Double
@@ -40,7 +40,7 @@ struct MetadataBench {
         self.shape = shape
     }
 
-    // MARK: What is measured
+    // MARK: Benchmarks
 
     func measureAll(into report: inout BenchReport) throws {
         let folder = temporaryFolder()
@@ -51,9 +51,9 @@ struct MetadataBench {
         let image = try load(file)
         report.add("loadMs", "Load the snapshot", loading.milliseconds, places: 1, unit: " ms")
         let bytes = Self.residentBytes() - before
-        report.add("imageMB", "Memory of the image", Double(bytes) / 1e6, places: 1, unit: " MB")
+        report.add("imageMB", "Image memory", Double(bytes) / 1e6, places: 1, unit: " MB")
         report.add(
-            "bytesPerPartition", "Memory a partition", Double(bytes) / Double(shape.partitions),
+            "bytesPerPartition", "Memory per partition", Double(bytes) / Double(shape.partitions),
             places: 0, unit: " bytes")
         try measureTakeover(of: image, into: &report)
         try measureFencing(in: image, into: &report)
@@ -65,13 +65,13 @@ struct MetadataBench {
         try smallChanges(in: try build())
     }
 
-    /// Builds the image and writes it to a file; the image itself is released.
+    /// Builds the image, writes it to a snapshot file, and releases it.
     private func writeSnapshot(
         in folder: String, into report: inout BenchReport
     ) throws -> String {
         let building = Stopwatch()
         let image = try build().image
-        report.add("buildMs", "Build by commands", building.milliseconds, places: 0, unit: " ms")
+        report.add("buildMs", "Build the image", building.milliseconds, places: 0, unit: " ms")
         let writing = Stopwatch()
         let id = SnapshotID(endOffset: image.nextOffset, epoch: 1)
         var writer = try SnapshotWriter(id, in: folder, voters: nil, timestamp: 0)
@@ -82,10 +82,10 @@ struct MetadataBench {
         }
         try writer.finish()
         report.add(
-            "writeMs", "Write a snapshot, fsynced", writing.milliseconds, places: 1, unit: " ms")
-        report.add("snapshotRecords", "Records of the snapshot", count)
+            "writeMs", "Write and fsync a snapshot", writing.milliseconds, places: 1, unit: " ms")
+        report.add("snapshotRecords", "Snapshot records", count)
         report.add(
-            "snapshotMB", "Size of the snapshot", Double(writer.size) / 1e6, places: 1, unit: " MB")
+            "snapshotMB", "Snapshot size", Double(writer.size) / 1e6, places: 1, unit: " MB")
         return "\(folder)/\(SnapshotFile.name(of: id))"
     }
 
@@ -109,17 +109,19 @@ struct MetadataBench {
         rmdir(folder)
     }
 
-    /// A standby holds the committed image already: it becomes the active controller with it.
+    /// Measures how long a standby, which already has the committed image, takes to become active.
     private func measureTakeover(of image: MetadataImage, into report: inout BenchReport) throws {
         let watch = Stopwatch()
         var state = state(image)
         let result = state.takeOver()
         state.adopt(result)
-        report.add("takeoverMs", "A standby takes over", watch.milliseconds, places: 2, unit: " ms")
-        report.add("takeoverCPUMs", "CPU of that", watch.cpuMilliseconds, places: 2, unit: " ms")
+        report.add("takeoverMs", "Controller failover", watch.milliseconds, places: 2, unit: " ms")
+        report.add(
+            "takeoverCPUMs", "Controller failover CPU", watch.cpuMilliseconds, places: 2,
+            unit: " ms")
     }
 
-    /// A dead broker is fenced, and all that it led gets new leaders, here and on a standby.
+    /// Measures fencing a failed broker and electing new leaders, on the active controller and on a standby.
     private func measureFencing(in image: MetadataImage, into report: inout BenchReport) throws {
         var state = state(image)
         guard let victim = image.brokers[1] else { return }
@@ -138,16 +140,17 @@ struct MetadataBench {
         }
         let applied = applying.milliseconds
         guard standby == state.image, state.image.leaderCount(of: victim.id) == 0 else {
-            throw CommandFailure("the standby's image is another one than the controller's")
+            throw CommandFailure(
+                "the standby's metadata image differs from the active controller's")
         }
-        report.add("fencedLed", "Partitions that the dead broker led", led)
-        report.add("fenceRecords", "Records to fence it", records.count)
-        report.add("fenceBatches", "Batches of them", result.batches.count)
-        report.add("fenceDecideMs", "Fence it: decide", decided, places: 1, unit: " ms")
-        report.add("fenceEncodeMs", "Fence it: encode", encoded, places: 1, unit: " ms")
-        report.add("fenceApplyMs", "Fence it: apply elsewhere", applied, places: 1, unit: " ms")
+        report.add("fencedLed", "Fencing: leaders moved", led)
+        report.add("fenceRecords", "Fencing: records", records.count)
+        report.add("fenceBatches", "Fencing: batches", result.batches.count)
+        report.add("fenceDecideMs", "Fencing: decide", decided, places: 1, unit: " ms")
+        report.add("fenceEncodeMs", "Fencing: encode", encoded, places: 1, unit: " ms")
+        report.add("fenceApplyMs", "Fencing: replay on standby", applied, places: 1, unit: " ms")
         report.add(
-            "fenceMs", "Fence it: all three", decided + encoded + applied, places: 1, unit: " ms")
+            "fenceMs", "Fencing: total", decided + encoded + applied, places: 1, unit: " ms")
     }
 
     private func smallChanges(in state: ControllerState) throws -> SmallChanges {
@@ -171,7 +174,7 @@ struct MetadataBench {
             alterISR: altered * 1_000 / count, createTopic: creating.milliseconds * 1_000 / count)
     }
 
-    /// Takes a follower out of the ISR, or puts it back.
+    /// Shrinks the ISR by one follower, or expands it again.
     private func alterISR(
         of id: TopicPartition, in state: ControllerState
     ) throws -> ControllerResult<[AlterPartitionOutcome]> {
@@ -194,13 +197,15 @@ struct MetadataBench {
                         id: id, leaderEpoch: partition.leaderEpoch,
                         partitionEpoch: partition.partitionEpoch, isr: members)
                 ]))
-        if let error = result.reply.first?.error { throw CommandFailure("an ISR change: \(error)") }
+        if let error = result.reply.first?.error {
+            throw CommandFailure("ISR change failed: \(error)")
+        }
         return result
     }
 
     // MARK: Building
 
-    /// A controller's state with every broker serving and every topic created.
+    /// Returns a controller state with all brokers unfenced and all topics created.
     private func build() throws -> ControllerState {
         var state = ControllerState(
             image: MetadataImage(), options: options, now: now, generator: SeededGenerator(seed: 1))
@@ -232,7 +237,7 @@ struct MetadataBench {
         return state
     }
 
-    /// The first partitions are led by broker 1, the others by the other brokers in turn.
+    /// Assigns the first partitions to broker 1 as leader, and the rest round-robin to the other brokers.
     private func assignment(_ partition: Int) -> [NodeID] {
         let others = shape.brokers - 1
         let other = { (index: Int) in NodeID(Int32(2 + index % others)) }
@@ -260,13 +265,13 @@ struct MetadataBench {
 
     // MARK: Measuring
 
-    /// Memory of this process that is in use, without what was freed.
+    /// Returns the resident set size after releasing free heap memory.
     private static func residentBytes() -> Int {
         trimHeap()
         return Int(residentMegabytes(of: getpid()) * 1e6)
     }
 
-    /// Time and CPU time since it was made.
+    /// Measures wall-clock and CPU time since its creation.
     private struct Stopwatch {
         private let start = SystemClock.now
         private let cpuStart = Self.cpuNanoseconds()

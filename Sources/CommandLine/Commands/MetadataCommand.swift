@@ -1,28 +1,29 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace metadata`: the cluster's metadata as a tree, and the log that it comes from.
+/// `millrace metadata`: inspects the cluster metadata and the metadata log.
 struct MetadataCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "metadata", abstract: "Look into the cluster's metadata and its log.",
+        commandName: "metadata", abstract: "Inspect the cluster metadata and the metadata log.",
         subcommands: [MetadataShowCommand.self, MetadataDumpCommand.self])
 }
 
-/// `millrace metadata show`: what lies at a path.
+/// `millrace metadata show`: prints the metadata at a path.
 struct MetadataShowCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Browse the metadata like a tree, such as /topics/NAME/partitions/0.",
+        abstract: "Browse the cluster metadata as a tree of paths.",
         discussion: """
-            A path that holds others lists them; any other one prints its value. The active controller \
-            answers, or with --snapshot a snapshot's file, which needs no cluster.
+            A directory path, such as /topics, lists its children. A leaf path, such as /topics/NAME/partitions/0, \
+            prints its value. The metadata comes from the active controller or, with --snapshot, from a local file.
             """)
 
-    @Argument(help: "Where to look.")
+    @Argument(help: "The path to show.")
     var path = "/"
 
     @Option(
-        help: ArgumentHelp("A snapshot to look into instead.", valueName: "file.checkpoint"),
+        help: ArgumentHelp(
+            "Read this snapshot file instead of the cluster.", valueName: "file.checkpoint"),
         completion: .file(extensions: ["checkpoint"]))
     var snapshot: String?
 
@@ -31,10 +32,10 @@ struct MetadataShowCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard path.hasPrefix("/") else {
-            throw ValidationError("A path begins with a slash: /\(path)")
+            throw ValidationError("The path must start with a slash: /\(path)")
         }
         guard snapshot == nil || client.bootstrap == nil else {
-            throw ValidationError("Take either --snapshot or --bootstrap.")
+            throw ValidationError("--snapshot can't be used with --bootstrap.")
         }
     }
 
@@ -50,7 +51,7 @@ struct MetadataShowCommand: AsyncParsableCommand {
     }
 }
 
-/// Prints what lies at a path: names one a line, or the value.
+/// Prints a directory's children, one per line, or a leaf's value.
 func printMetadata(
     _ content: MetadataEntry.Content, at path: String, offset: Int64, _ output: OutputFormat
 ) {

@@ -2,25 +2,25 @@ import ArgumentParser
 import Glibc
 import Millrace
 
-/// `millrace metadata dump`: the records of the metadata log, one a line.
+/// `millrace metadata dump`: prints the records of the metadata log.
 struct MetadataDumpCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dump",
-        abstract: "Print the records of the metadata log, decoded, one a line.",
+        abstract: "Print the decoded records of the metadata log, one per line.",
         discussion: """
-            The columns are offset, leader epoch, time, type and value. Without files the committed log \
-            of the active controller is printed. Files are segments (.log) and snapshots (.checkpoint), \
-            or the folder that holds them; their records were not necessarily committed, and no cluster \
-            is needed.
+            The columns are offset, leader epoch, timestamp, type and value. By default, the command prints the \
+            committed log of the active controller. It can also read segments (.log), snapshots (.checkpoint) or their \
+            directory offline; these files may contain uncommitted records.
             """)
 
     @Argument(
-        help: "Segments and snapshots, or their folder, to print instead of the live log.",
+        help: "Segments, snapshots or their directory, to read instead of the live log.",
         completion: .file(extensions: ["log", "checkpoint"]))
     var files: [String] = []
 
     @Option(
-        help: ArgumentHelp("Begin here; else where the log begins.", valueName: "offset"))
+        help: ArgumentHelp(
+            "Start at this offset. Defaults to the log start offset.", valueName: "offset"))
     var fromOffset: Int64?
 
     @OptionGroup var client: ClientOptions
@@ -31,7 +31,7 @@ struct MetadataDumpCommand: AsyncParsableCommand {
             throw ValidationError("--from-offset must be at least 0.")
         }
         guard files.isEmpty || client.bootstrap == nil else {
-            throw ValidationError("Files need no cluster: leave --bootstrap out, or the files.")
+            throw ValidationError("Files are read offline and can't be used with --bootstrap.")
         }
     }
 
@@ -46,17 +46,16 @@ struct MetadataDumpCommand: AsyncParsableCommand {
 
     private func dumpFiles() throws {
         let (found, others) = try MetadataFiles.logFiles(in: files)
-        // If nothing else is printed, the error about the first file that can't be read says which files
-        // can be.
+        // If no file is readable, try the others anyway: the resulting error lists the supported file types.
         let readable = found.isEmpty ? others : found
         guard !readable.isEmpty else {
             throw CommandFailure(
-                "\(files.joined(separator: ", ")) holds no segment and no snapshot of the "
-                    + "metadata log; those are in the folder __cluster_metadata-0 of a controller")
+                "\(files.joined(separator: ", ")) contains no metadata log segment or snapshot; "
+                    + "look in a controller's __cluster_metadata-0 directory")
         }
         if !found.isEmpty, !others.isEmpty {
             printError(
-                "millrace: these files hold no records, and are left out: \(others.joined(separator: ", "))"
+                "millrace: skipping files that contain no records: \(others.joined(separator: ", "))"
             )
         }
         var printer = RecordPrinter(output.output)
@@ -68,7 +67,7 @@ struct MetadataDumpCommand: AsyncParsableCommand {
                     return !printer.isBroken
                 }
             } catch {
-                // Records before a damaged place are valid, and may be all that is left.
+                // The records before the corruption are valid, and may be all that remains.
                 try printer.flush()
                 throw error
             }
@@ -76,7 +75,7 @@ struct MetadataDumpCommand: AsyncParsableCommand {
         try printer.flush()
     }
 
-    /// The log as it is committed when this begins; what comes later is left out.
+    /// Prints the log up to the high watermark at the start of the command.
     private func dump(_ admin: Admin) async throws {
         var printer = RecordPrinter(output.output)
         var next = fromOffset
@@ -92,7 +91,7 @@ struct MetadataDumpCommand: AsyncParsableCommand {
                         type: record.type, value: record.value))
             }
             try printer.flush()
-            // An answer that does not advance the offset would be requested again and again.
+            // Stop if the response does not advance the offset, to avoid an endless loop.
             guard part.nextOffset < limit, part.nextOffset > next ?? -1, !printer.isBroken else {
                 return
             }
@@ -101,21 +100,21 @@ struct MetadataDumpCommand: AsyncParsableCommand {
     }
 }
 
-/// One record of a metadata log or snapshot, ready to be printed.
+/// A decoded record of a metadata log or snapshot.
 struct DumpedRecord {
     var offset: Int64
     var epoch: Int32
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     var timestamp: Int64
     var type: String
     /// JSON.
     var value: String
 }
 
-/// Prints records one a line.
+/// Prints one record per line.
 struct RecordPrinter {
     private let format: OutputFormat
-    /// Named in each line, where there are several.
+    /// The file name to prefix each line with when several files are dumped.
     var file: String?
     private var sink = ByteSink(1)
 

@@ -5,9 +5,9 @@ import Quorum
 import Raft
 import Storage
 
-/// The metadata log's files, read without a node.
+/// Reads metadata log files offline.
 enum MetadataFiles {
-    /// What lies at a path of the metadata that a snapshot holds.
+    /// Returns the metadata at `path` in a snapshot, and the snapshot's end offset.
     static func content(
         at path: String, inSnapshot file: String
     ) throws -> (content: MetadataEntry.Content, end: Int64) {
@@ -19,7 +19,7 @@ enum MetadataFiles {
             }
         } catch let error as MetadataError {
             throw CommandFailure(
-                "\(file) holds a record that makes no sense (\(error)); was it written by a newer "
+                "\(file) contains an invalid record (\(error)); was it written by a newer "
                     + "release?")
         }
         let image = builder.finish(endOffset: reader.id.endOffset, epoch: reader.id.epoch)
@@ -35,10 +35,9 @@ enum MetadataFiles {
         }
     }
 
-    /// The segments and snapshots that are named, or lie in a folder that is named, in their order.
+    /// Returns the segments and snapshots at `paths`, expanding directories in sorted order.
     ///
-    /// A folder of the metadata log holds other files too; they are left out, and named in `others`
-    /// if they were given by name.
+    /// Other files in a directory are skipped. Other files that are named explicitly are returned in `others`.
     static func logFiles(
         in paths: [String]
     ) throws -> (files: [String], others: [String]) {
@@ -46,7 +45,7 @@ enum MetadataFiles {
         var (files, others): ([String], [String]) = ([], [])
         for path in paths {
             guard try fileSystem.isDirectory(path) || fileSystem.size(of: path) != nil else {
-                throw CommandFailure("there is no file or folder \(path)")
+                throw CommandFailure("no such file or directory: \(path)")
             }
             if try fileSystem.isDirectory(path) {
                 files += try fileSystem.contents(of: path).sorted().map { "\(path)/\($0)" }
@@ -60,10 +59,9 @@ enum MetadataFiles {
         return (files, others)
     }
 
-    /// Hands every record of a log segment or snapshot from `offset` on to `body`,
-    /// until that wants no more.
+    /// Calls `body` for each record of a segment or snapshot from `offset` on, until it returns `false`.
     ///
-    /// - Throws: where the file makes no sense; what came before has been handed over.
+    /// - Throws: At the first invalid record, after all earlier records have been passed to `body`.
     static func read(
         _ file: String, from offset: Int64, _ body: (DumpedRecord) throws -> Bool
     ) throws {
@@ -83,7 +81,7 @@ enum MetadataFiles {
                     decoded = try MetadataRecord(decoding: bytes)
                 } catch {
                     throw CommandFailure(
-                        "\(file): the record at offset \(entry.offset) makes no sense (\(error)); "
+                        "\(file): the record at offset \(entry.offset) is invalid (\(error)); "
                             + "was it written by a newer release?")
                 }
                 record.type = decoded.typeName

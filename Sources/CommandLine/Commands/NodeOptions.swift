@@ -2,17 +2,17 @@ import ArgumentParser
 import Configuration
 import Storage
 
-/// Where the settings of one node come from.
+/// The options that supply a node's configuration.
 struct NodeOptions: ParsableArguments {
     @Option(
-        help: ArgumentHelp("The node's settings, a .properties file.", valueName: "file"),
+        help: ArgumentHelp("The node's configuration file (.properties).", valueName: "file"),
         completion: .file(extensions: ["properties"]))
     var config: String?
 
     @Option(
         name: .customLong("set"), parsing: .singleValue,
         help: ArgumentHelp(
-            "A setting that overrides the file and the environment; repeatable.",
+            "Set a config, overriding the file and the environment (repeatable).",
             valueName: "key=value"))
     var overrides: [String] = []
 
@@ -21,7 +21,7 @@ struct NodeOptions: ParsableArguments {
             file: config, environment: processEnvironment(), overrides: overrides, role: role)
     }
 
-    /// These options as they were typed, each with a space before it, for messages that show a command.
+    /// The options as shell arguments, each preceded by a space, for messages that suggest a command.
     var asTyped: String {
         var words = config.map { ["--config", $0] } ?? []
         for setting in overrides { words += ["--set", setting] }
@@ -30,14 +30,14 @@ struct NodeOptions: ParsableArguments {
 }
 
 extension NodeConfiguration {
-    /// Every directory the node writes to, each once.
+    /// Every directory that the node writes to, without duplicates.
     var allDirectories: [String] {
         self.logDirectories.contains(self.metadataLogDirectory)
             ? self.logDirectories : self.logDirectories + [self.metadataLogDirectory]
     }
 }
 
-/// `text` as a shell reads it back as one word.
+/// Quotes `text`, if necessary, so that a shell reads it as one word.
 func shellQuoted(_ text: String) -> String {
     let plain = text.allSatisfy {
         $0.isASCII && ($0.isLetter || $0.isNumber || "-_./:=,@%+".contains($0))

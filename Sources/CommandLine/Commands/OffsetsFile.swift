@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Millrace
 
-/// Offsets by partition, from a file: lines `topic,partition,offset`, or JSON as `group describe` writes it.
+/// Reads partition offsets from CSV lines (`topic,partition,offset`) or from the JSON of `group describe`.
 enum OffsetsFile {
     private struct Description: Decodable {
         struct Partition: Decodable {
@@ -19,7 +19,7 @@ enum OffsetsFile {
         let content = Data(text.utf8)
         guard let description = try? JSONDecoder().decode(Description.self, from: content) else {
             throw CommandFailure(
-                "\(path) is not what `millrace group describe --output json` writes")
+                "\(path) is not the output of `millrace group describe --output json`")
         }
         var offsets: [TopicPartition: Int64] = [:]
         for partition in description.partitions {
@@ -42,7 +42,7 @@ enum OffsetsFile {
             guard cells.count == 3, let partition = Int32(cells[1]), let offset = Int64(cells[2])
             else {
                 throw CommandFailure(
-                    "\(path), line \(index + 1): topic,partition,offset is expected, not '\(line)'")
+                    "\(path), line \(index + 1): expected topic,partition,offset, not '\(line)'")
             }
             offsets[TopicPartition(topic: cells[0], partition: partition)] = offset
         }

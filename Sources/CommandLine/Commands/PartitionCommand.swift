@@ -1,36 +1,36 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace partition`: which brokers have partitions, and who leads them.
+/// `millrace partition`: reassigns partitions and elects leaders.
 struct PartitionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "partition",
-        abstract: "Move partitions to other brokers, and choose who leads them.",
+        abstract: "Reassign partitions and elect leaders.",
         subcommands: [PartitionReassignCommand.self, PartitionElectCommand.self])
 }
 
-/// `millrace partition elect`: other leaders.
+/// `millrace partition elect`: triggers a preferred or unclean leader election.
 struct PartitionElectCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "elect",
-        abstract: "Have partitions led by their preferred replicas, or by the best that is left.",
+        abstract: "Trigger a preferred or unclean leader election.",
         discussion: """
-            The preferred replica is the first in the list. It leads again by itself a few seconds after it is \
-            in sync, unless auto.leader.rebalance.enable is false; this command does not wait for that.
+            The preferred leader is the first replica in a partition's assignment. Unless \
+            auto.leader.rebalance.enable is false, it regains leadership automatically a few seconds after it rejoins \
+            the ISR. This command triggers the election immediately.
 
-            With --unclean a partition without a leader gets one although no replica is left that certainly has \
-            all committed records. The usable replica with the best log leads, and records that only other \
-            replicas had are lost; the answer says from which offset on. When such a replica returns, `millrace \
-            cluster` shows which committed records it had to give up.
+            With --unclean, a partition without a leader elects the available replica with the most complete log, even \
+            if that replica lacks committed records. Those records are lost; the output shows from which offset. When \
+            a replica that had them returns, `millrace cluster` shows which committed records it truncated.
             """)
 
     @Argument(help: TopicSelection.help)
     var partitions: [TopicSelection] = []
 
-    @Flag(help: "Elect preferred replicas, which is what happens unless --unclean is given.")
+    @Flag(help: "Elect the preferred leaders. This is the default.")
     var preferred = false
 
-    @Flag(help: "Elect replicas that may lack committed records, where there is no leader.")
+    @Flag(help: "Elect out-of-sync replicas for partitions without a leader. May lose data.")
     var unclean = false
 
     @OptionGroup var client: ClientOptions
@@ -38,11 +38,11 @@ struct PartitionElectCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard !(preferred && unclean) else {
-            throw ValidationError("Give one of --preferred and --unclean.")
+            throw ValidationError("Specify only one of --preferred and --unclean.")
         }
         guard !unclean || !partitions.isEmpty else {
             throw ValidationError(
-                "Name the partitions that may lose records, as in: --unclean orders:3")
+                "An unclean election may lose data, so specify the partitions: --unclean orders:3")
         }
     }
 
@@ -53,19 +53,19 @@ struct PartitionElectCommand: AsyncParsableCommand {
             for selection in partitions { names += try await selection.names(by: admin) }
             return try await admin.electLeaders(unclean ? .unclean : .preferred, of: names)
         }
-        // A partition that has the right leader already does not count as a failure.
+        // It is not an error if a partition already has the requested leader.
         let failures = refused.filter { $0.error.code != "ELECTION_NOT_NEEDED" }
         var lines = elected.map { election in
-            "\(election.partition): broker \(election.leader) leads now"
+            "\(election.partition): broker \(election.leader) is now the leader"
                 + (election.lostFrom.map {
-                    ", and what was committed from offset \($0) on is lost"
+                    "; committed records from offset \($0) on were lost"
                 } ?? "")
         }
         if lines.isEmpty, failures.isEmpty {
             lines = [
                 unclean
-                    ? "Each of these partitions has a leader"
-                    : "Each partition is led by its preferred replica, or has to wait until that is in sync"
+                    ? "All of these partitions already have a leader"
+                    : "No election needed: each preferred replica is already the leader, or is not in sync yet"
             ]
         }
         printResult(
@@ -82,7 +82,7 @@ struct PartitionElectCommand: AsyncParsableCommand {
                                 ("lostFrom", JSONValue($0.lostFrom)),
                             ])
                         })
-                ), ("refused", .array(refused.map(\.json))),
+                ), ("rejected", .array(refused.map(\.json))),
             ]), text: lines)
         try PartitionRefusal.report(failures)
     }
@@ -96,7 +96,7 @@ extension PartitionRefusal {
         ])
     }
 
-    /// - Throws: a failure that names the first of them, if there are any.
+    /// Throws a failure that describes the first rejected partition, if there is one.
     static func report(_ refusals: [PartitionRefusal]) throws(CommandFailure) {
         guard let first = refusals.first else { return }
         throw CommandFailure(

@@ -2,21 +2,21 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace partition reassign`: partitions get other brokers, while they are in use.
+/// `millrace partition reassign`: moves partition replicas between brokers.
 struct PartitionReassignCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reassign",
-        abstract: "Move partitions to other brokers, while they are in use.",
+        abstract: "Move partition replicas between brokers, without downtime.",
         discussion: """
-            First it shows which partitions change and how many bytes are copied. Replicas are added before \
-            others are removed, so that there are never fewer in sync than before; leaders move last. The cluster \
-            does that by itself: Ctrl-C ends only the waiting, and --status shows the rest of the way.
+            The command prints the plan, starts the reassignment, and waits for it to complete. New replicas are added \
+            before old ones are removed, so the ISR does not shrink; leadership moves last. The reassignment runs in \
+            the cluster: Ctrl-C only stops waiting, and --status shows the progress.
 
-            Each broker copies a few partitions at a time, and slows down when clients have to wait longer for what \
-            they write. With --throttle it copies at that rate.
+            Each broker copies a few partitions at a time, and slows down automatically when produce latency rises. \
+            Use --throttle to set a fixed rate instead.
 
-            --to and --plan pin their partitions: the balancer and --rebalance leave them alone until --release. \
-            That needs metadata level 7; see `millrace cluster features`.
+            --to and --plan pin their partitions: the automatic balancer and --rebalance do not move them until you \
+            run --release. Pinning requires metadata.version 7; see `millrace cluster features`.
 
               millrace partition reassign orders:0-3 --to 4,5,6
               millrace partition reassign --drain 2 --throttle 50MB
@@ -29,47 +29,49 @@ struct PartitionReassignCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The brokers that these partitions are to have, the preferred leader first.",
+            "Comma-separated target brokers for the given partitions, preferred leader first.",
             valueName: "broker,..."))
     var to: String?
 
     @Option(
         help: ArgumentHelp(
-            "A JSON file as Kafka's tools, or --dry-run --output json, write it.",
+            "A reassignment JSON file, in Kafka's format or from --dry-run --output json.",
             valueName: "file"))
     var plan: String?
 
     @Option(
         parsing: .singleValue,
         help: ArgumentHelp(
-            "Take everything from this broker, and give it nothing new; repeatable.",
+            "Cordon this broker and move all its replicas to other brokers (repeatable).",
             valueName: "broker"))
     var drain: [Int32] = []
 
-    @Option(help: "How many replicas these topics, or all, are to have.")
+    @Option(help: "Change the replication factor of the given topics, or of all topics.")
     var replicationFactor: Int?
 
-    @Flag(help: "Even out how many replicas the brokers have and how many partitions they lead.")
+    @Flag(help: "Balance the number of replicas and leaders across brokers.")
     var rebalance = false
 
-    @Flag(help: "Show what is under way.")
+    @Flag(help: "Show the reassignments in progress.")
     var status = false
 
-    @Flag(help: "Cancel the moves that are under way; the partitions keep their earlier brokers.")
+    @Flag(help: "Cancel reassignments in progress, and revert to the original replicas.")
     var cancel = false
 
-    @Flag(help: "Unpin these partitions, or all, so that the balancer may move them again.")
+    @Flag(
+        help: "Unpin the given partitions, or all partitions, so that the balancer may move them.")
     var release = false
 
     @OptionGroup var trial: DryRunOptions
 
-    @Flag(help: "Begin, and don't wait for the end.")
+    @Flag(help: "Start the reassignment and exit without waiting for it to complete.")
     var noWait = false
 
     @Option(
         help: ArgumentHelp(
-            "The most that each broker copies a second, such as 50MB, until this command ends. In-sync replicas are"
-                + " never held back.", valueName: "bytes"))
+            "Replication throttle per broker in bytes per second, such as 50MB. It remains set if you exit"
+                + " before the reassignment completes. In-sync replicas are never throttled.",
+            valueName: "bytes"))
     var throttle: ByteCount?
 
     @OptionGroup var client: ClientOptions
@@ -82,30 +84,31 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         ]
         guard goals.count(where: { $0 }) == 1 else {
             throw ValidationError(
-                "Say what to do, in one way: --to, --plan, --drain, --replication-factor, --rebalance,"
-                    + " --status, --cancel or --release.")
+                "Specify exactly one of --to, --plan, --drain, --replication-factor, --rebalance,"
+                    + " --status, --cancel and --release.")
         }
         if throttle != nil, status || cancel || release {
             throw ValidationError(
-                "--throttle goes with a new move, not with --status, --cancel or --release.")
+                "--throttle can't be used with --status, --cancel or --release.")
         }
         if to != nil, partitions.isEmpty {
-            throw ValidationError("Name the partitions that go there, as in orders:0-3 --to 4,5,6.")
+            throw ValidationError("--to requires partitions, for example: orders:0-3 --to 4,5,6")
         }
         if plan != nil || !drain.isEmpty || rebalance, !partitions.isEmpty {
             throw ValidationError(
-                "Partitions are named only with --to, --status, --cancel and --release, and topics"
-                    + " with --replication-factor.")
+                "Partitions can be specified only with --to, --status, --cancel and --release, and topics"
+                    + " also with --replication-factor.")
         }
         if let to, Self.brokers(in: to) == nil {
-            throw ValidationError("--to takes the ids of brokers, as in 4,5,6, not '\(to)'.")
+            throw ValidationError("--to expects broker IDs, such as 4,5,6, not '\(to)'.")
         }
         if let replicationFactor {
             guard replicationFactor >= 1 else {
                 throw ValidationError("--replication-factor must be at least 1.")
             }
             guard partitions.allSatisfy({ $0.partitions == nil }) else {
-                throw ValidationError("--replication-factor is for whole topics.")
+                throw ValidationError(
+                    "--replication-factor applies to whole topics, not to partitions.")
             }
         }
     }
@@ -128,14 +131,15 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             }
             guard !plan.moves.isEmpty else {
                 return printResult(
-                    output.output, json: plan.json, text: ["Nothing has to be moved."])
+                    output.output, json: plan.json, text: ["No partitions need to be moved."])
             }
             if output.output == .text || trial.dryRun {
                 printResult(output.output, json: plan.json, text: plan.lines)
             }
             if trial.dryRun { return }
             if !drain.isEmpty {
-                // A cordoned broker gets no new replicas. The second plan includes those that it got since the first.
+                // Plan again after cordoning, to include replicas that were assigned to the broker since the first
+                // plan.
                 for broker in drain { try await admin.setCordoned(true, broker: broker) }
                 plan = try await makePlan(admin)
             }
@@ -145,7 +149,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             do {
                 try await carryOut(plan, admin, insteadOf: before)
             } catch {
-                // The move may have begun despite the error, so the user is told of a limit that is still set.
+                // The reassignment may have started despite the error, so report the throttle that remains set.
                 let lines = (try? await CopyingLimit(by: admin))?.lines ?? []
                 for line in lines { printError(line) }
                 throw error
@@ -153,7 +157,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         }
     }
 
-    /// - Parameter before: the limit that is to hold again in the end, if `throttle` has taken its place.
+    /// - Parameter before: The throttle to restore afterwards, if `throttle` replaced it.
     private func carryOut(
         _ plan: ReassignmentPlan, _ admin: Admin, insteadOf before: CopyingLimit? = nil
     ) async throws {
@@ -171,7 +175,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         try PartitionRefusal.report(refusals)
     }
 
-    // MARK: The plan
+    // MARK: Planning
 
     private func makePlan(_ admin: Admin) async throws -> ReassignmentPlan {
         let placement = try await ClusterPlacement(by: admin)
@@ -192,7 +196,9 @@ struct PartitionReassignCommand: AsyncParsableCommand {
 
     // MARK: Waiting
 
-    /// Shows how far it has come; `false` if the user does not want to wait for the end, or somebody has changed it.
+    /// Prints the progress until the reassignment completes.
+    ///
+    /// - Returns: `false` if the user interrupts the wait, or another client changes the reassignment.
     private func wait(
         for targets: [Millrace.TopicPartition: [Int32]], _ admin: Admin
     ) async throws -> Bool {
@@ -202,7 +208,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         var idleRounds = 0
         while !Interruption.isRequested {
             let progress = try await ReassignmentProgress(by: admin) { targets[$0] != nil }
-            // The broker that answers may have yet to hear that it has begun.
+            // The responding broker's metadata may not include the reassignment yet.
             let strangers = progress.settled.filter { targets[$0.key] != $0.value }
             if progress.partitions.isEmpty {
                 if strangers.isEmpty { return true }
@@ -224,17 +230,17 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     private func text(
         of progress: ReassignmentProgress, _ rate: CopyingRate, done: Int, of all: Int
     ) -> String {
-        var text = "\(done) of \(all) partitions are done"
+        var text = "\(done) of \(all) partitions completed"
         if let left = rate.text { text += "; \(left)" }
         let awaited = Set(progress.partitions.flatMap(\.awaited)).sorted().map { "\($0)" }
         if !awaited.isEmpty {
             text +=
-                "; waiting for broker \(awaited.joined(separator: ", ")): start it, or see --cancel"
+                "; waiting for broker \(awaited.joined(separator: ", ")): start it, or use --cancel"
         }
         return text
     }
 
-    /// - Parameter limit: what stays in force, if anything is on the way.
+    /// - Parameter limit: The throttle that remains set while the reassignment is in progress.
     private func report(
         _ plan: ReassignmentPlan, _ refusals: [PartitionRefusal], isDone: Bool,
         _ limit: CopyingLimit?
@@ -242,17 +248,17 @@ struct PartitionReassignCommand: AsyncParsableCommand {
         let count = plan.moves.count - refusals.count
         var lines: [String] = []
         if isDone {
-            lines = ["Done: \(counted(count, "partition")) moved."]
+            lines = ["Reassignment of \(counted(count, "partition")) completed."]
         } else if count > 0 {
             lines = [
-                "\(counted(count, "partition")) on the way. The cluster goes on by itself; see `millrace partition"
-                    + " reassign --status`, and --cancel."
+                "Reassignment of \(counted(count, "partition")) continues in the background; see `millrace partition"
+                    + " reassign --status` and --cancel."
             ]
             lines += limit?.lines ?? []
         }
         if isDone, !drain.isEmpty, refusals.isEmpty {
             lines += drain.map {
-                "Broker \($0) is empty, and cordoned. To retire it, stop it and run `millrace cluster"
+                "Broker \($0) is empty and cordoned. To decommission it, stop it and run `millrace cluster"
                     + " unregister \($0)`. To keep it, run `millrace cluster uncordon \($0)`."
             }
         }
@@ -261,18 +267,18 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             json: .object([
                 ("plan", plan.json), ("done", .bool(isDone)),
                 ("throttle", JSONValue(limit?.bytesPerSecond)),
-                ("refused", .array(refusals.map(\.json))),
+                ("rejected", .array(refusals.map(\.json))),
             ]), text: lines)
     }
 
-    // MARK: What is under way
+    // MARK: Reassignments in progress
 
     private func showStatus(_ admin: Admin) async throws {
         var progress = try await ReassignmentProgress(by: admin, where: isNamed)
         var rate = CopyingRate()
         rate.note(progress, at: SystemClock.now)
         if progress.remaining > 0 {
-            // How fast it goes shows only after a while.
+            // Estimating the rate needs a second sample.
             try await Task.sleep(for: .seconds(2))
             progress = try await ReassignmentProgress(by: admin, where: isNamed)
             rate.note(progress, at: SystemClock.now)
@@ -287,7 +293,7 @@ struct PartitionReassignCommand: AsyncParsableCommand {
                 ("throttle", JSONValue(limit.bytesPerSecond)),
             ]),
             text: (progress.partitions.isEmpty
-                ? ["No partition is being reassigned."]
+                ? ["No reassignments are in progress."]
                 : progress.table + [rate.text ?? "Nothing is left to copy"].map { $0 + "." })
                 + limit.lines)
     }
@@ -295,21 +301,21 @@ struct PartitionReassignCommand: AsyncParsableCommand {
     private func end(_ admin: Admin) async throws {
         let names = try await ReassignmentProgress(by: admin, where: isNamed).partitions.map(\.name)
         let refusals = trial.dryRun ? [] : try await admin.cancelReassignments(of: names)
-        // A move that has completed meanwhile needs no cancelling.
+        // It is not an error if a reassignment completed in the meantime.
         let failures = refusals.filter { $0.error.code != "NO_REASSIGNMENT_IN_PROGRESS" }
         let ended = Set(names).subtracting(refusals.map(\.partition)).sorted()
         printResult(
             output.output,
             json: .object([
-                ("ended", .array(ended.map { .string("\($0)") })),
-                ("refused", .array(failures.map(\.json))),
+                ("cancelled", .array(ended.map { .string("\($0)") })),
+                ("rejected", .array(failures.map(\.json))),
             ]),
             text: [
                 names.isEmpty
-                    ? "No partition is being reassigned."
+                    ? "No reassignments are in progress."
                     : trial.dryRun
-                        ? "\(counted(names.count, "partition")) would go back to the earlier brokers: \(names.summary)"
-                        : "\(counted(ended.count, "partition")) went back to the earlier brokers: \(ended.summary)"
+                        ? "Would cancel the reassignment of \(counted(names.count, "partition")): \(names.summary)"
+                        : "Cancelled the reassignment of \(counted(ended.count, "partition")): \(ended.summary)"
             ])
         try PartitionRefusal.report(failures)
     }
@@ -329,11 +335,11 @@ struct PartitionReassignCommand: AsyncParsableCommand {
             output.output,
             json: .object([
                 ("released", .array(released.map { .string("\($0)") })),
-                ("refused", .array(refusals.map(\.json))),
+                ("rejected", .array(refusals.map(\.json))),
             ]),
             text: [
                 names.isEmpty
-                    ? "No such partition is pinned."
+                    ? "No matching partitions are pinned."
                     : "\(verb) \(counted(released.count, "partition")): \(released.summary)"
             ])
         try PartitionRefusal.report(refusals)

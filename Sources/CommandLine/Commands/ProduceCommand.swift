@@ -3,73 +3,77 @@ import Essentials
 import Glibc
 import Millrace
 
-/// `millrace produce TOPIC`: a line of standard input a record, or a file.
+/// `millrace produce`: sends lines of standard input, or whole files, as records.
 struct ProduceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "produce", abstract: "Send lines of standard input, or files, as records.",
+        commandName: "produce", abstract: "Produce records from standard input or files.",
         discussion: """
-            Ends at the end of input, or with the first record that fails; then waits for what was sent \
-            and reports on standard error how many records were acknowledged. Ctrl-C ends it within a \
-            second, with the same report.
+            By default, each line of standard input becomes one record. The command stops at the end of the input or \
+            at the first failed record, waits for outstanding acknowledgements, and prints a summary to standard \
+            error. On Ctrl-C, it prints the summary and exits within a second.
 
-            With --input json each line is an object as `millrace consume --format json` writes it, so \
-            that this copies a topic with keys, headers, timestamps and partitions:
+            With --input json, each line is an object in the format of `millrace consume --format json`. For example, \
+            to copy a topic with its keys, headers, timestamps and partitions:
 
               millrace consume old --from-beginning --exit-at-end --format json |
                 millrace produce new --input json
 
-            Only `value` is needed: a string, {"base64": "…"}, or null to delete the key.
+            Only the `value` field is required: a string, {"base64": "…"}, or null for a tombstone.
             """)
 
-    @Argument(help: "The topic to send to.")
+    @Argument(help: "The topic to produce to.")
     var topic: String
 
-    @Option(help: "What the input consists of.")
+    @Option(help: "Input format.")
     var input: RecordInput = .lines
 
     @Option(
         help: ArgumentHelp(
-            #"What ends a record of the input, in place of a line feed: text with \n, \t, \0 or \xHH."#,
+            #"The record delimiter. Defaults to a newline. Supports the escapes \n, \t, \0 and \xHH."#,
             valueName: "text"))
     var separator: EscapedText?
 
     @Option(
         parsing: .singleValue,
         help: ArgumentHelp(
-            "Send this file as one record, in place of standard input; repeatable.",
+            "Send this file as one record, instead of reading standard input (repeatable).",
             valueName: "path"))
     var file: [String] = []
 
-    @Option(help: "What separates a line's key from its value; a line without it has no key.")
+    @Option(
+        help: "Split each line into key and value at this string. Lines without it have no key.")
     var keySeparator: String?
 
-    @Option(help: "The key of every record that has none of its own.")
+    @Option(help: "The default key, for records that have none.")
     var key: String?
 
     @Option(
         parsing: .singleValue,
-        help: ArgumentHelp("A header for every record; repeatable.", valueName: "name=value"))
+        help: ArgumentHelp("Add a header to every record (repeatable).", valueName: "name=value"))
     var header: [HeaderOption] = []
 
-    @Flag(help: "Send an empty value as null, which deletes its key in a compacted topic.")
+    @Flag(
+        help: "Send empty values as null (tombstones), which delete their keys in compacted topics."
+    )
     var emptyIsTombstone = false
 
-    @Option(help: "The partition to send to.")
+    @Option(help: "Send all records to this partition.")
     var partition: Int32?
 
     @Option(
         help: ArgumentHelp(
-            "How a record's partition is chosen: by the hash of its key (evenly without a key), a batch at"
-                + " a time, or in turn. Else the partition that a line of JSON names, or key-hash.")
+            "The partitioner: key-hash hashes the key and spreads keyless records evenly, sticky switches per batch,"
+                + " and round-robin per record. Defaults to the partition in the JSON input, then key-hash."
+        )
     )
     var partitioner: PartitionerOption?
 
-    @Option(help: ArgumentHelp("Send no more records a second than this.", valueName: "records"))
+    @Option(help: ArgumentHelp("Maximum records per second.", valueName: "records"))
     var rate: Double?
 
     @Option(
         help: ArgumentHelp(
-            "How long to try until a record counts as failed.", valueName: "seconds"))
+            "The delivery timeout of each record, including retries.", valueName: "seconds"))
     var timeout: Double = 120
 
     @OptionGroup var batches: BatchOptions
@@ -80,22 +84,22 @@ struct ProduceCommand: AsyncParsableCommand {
             throw ValidationError("--key-separator must not be empty.")
         }
         if let partition, partition < 0 {
-            throw ValidationError("--partition must be 0 or more.")
+            throw ValidationError("--partition must not be negative.")
         }
         if partition != nil, partitioner != nil {
-            throw ValidationError("Give either --partition or --partitioner.")
+            throw ValidationError("Specify only one of --partition and --partitioner.")
         }
-        if let rate, !(rate > 0) { throw ValidationError("--rate must be above 0.") }
+        if let rate, !(rate > 0) { throw ValidationError("--rate must be positive.") }
         guard timeout * 1000 > batches.lingerMs, timeout <= 1e6 else {
-            throw ValidationError("--timeout must be longer than --linger-ms, and 1000000 at most.")
+            throw ValidationError("--timeout must be longer than --linger-ms, and at most 1000000.")
         }
         if input == .json, keySeparator != nil || separator != nil || !file.isEmpty {
             throw ValidationError(
-                "--input json goes without --key-separator, --separator and --file.")
+                "--input json can't be used with --key-separator, --separator or --file.")
         }
         if !file.isEmpty, separator != nil || keySeparator != nil {
             throw ValidationError(
-                "--file sends whole files: --separator and --key-separator mean nothing there.")
+                "--file sends whole files, and can't be used with --separator or --key-separator.")
         }
     }
 
@@ -111,7 +115,7 @@ struct ProduceCommand: AsyncParsableCommand {
         if !isComplete { throw ExitCode.failure }
     }
 
-    /// Sends the whole input; false when some of it was not acknowledged.
+    /// Sends the whole input, and returns whether every record was acknowledged.
     private func produce(
         with client: MillraceClient, _ progress: ProduceProgress
     ) async throws -> Bool {
@@ -121,7 +125,7 @@ struct ProduceCommand: AsyncParsableCommand {
         configuration.onDelivery = { progress.count.add($0) }
         let producer = try Producer(client: client, configuration: configuration)
         Interruption.onRequest {
-            // This is later than records on their way need, and earlier than the process is ended.
+            // Give in-flight records time to complete, but abort before the interrupt handler exits the process.
             usleep(700_000)
             Task { await producer.abandon() }
         }
@@ -139,7 +143,7 @@ struct ProduceCommand: AsyncParsableCommand {
                 try await send(path, by: sender, &pace, progress)
             }
         } catch let error as MillraceError {
-            // A producer that was abandoned accepts no more records.
+            // After an interrupt, the producer is expected to reject further records.
             if !Interruption.isRequested {
                 failure = "\(progress.next): \(error.text)"
             }
@@ -190,7 +194,7 @@ struct ProduceCommand: AsyncParsableCommand {
     }
 }
 
-/// Lets no more than so many records a second go by, and makes up for no more than a tenth of a second.
+/// Limits the record rate, catching up on at most 100 ms of delay.
 private struct Pace {
     let interval: Duration
     var next = SystemClock.now

@@ -2,13 +2,13 @@ import ArgumentParser
 import Millrace
 import NIOCore
 
-/// How `millrace produce` finds records in its input.
+/// The input format of `millrace produce`.
 enum RecordInput: String, ExpressibleByArgument, CaseIterable {
     case lines
     case json
 }
 
-/// Who chooses the partition of a record, by its name.
+/// The `--partitioner` option.
 struct PartitionerOption: ExpressibleByArgument {
     let partitioner: Partitioner
 
@@ -24,7 +24,7 @@ struct PartitionerOption: ExpressibleByArgument {
     static var allValueStrings: [String] { ["key-hash", "sticky", "round-robin"] }
 }
 
-/// Text in which \n, \r, \t, \0, \\ and \xHH stand for bytes that are hard to type.
+/// An argument that may contain the escapes \n, \r, \t, \0, \\ and \xHH.
 struct EscapedText: ExpressibleByArgument {
     private(set) var bytes: [UInt8] = []
 
@@ -39,7 +39,7 @@ struct EscapedText: ExpressibleByArgument {
         if bytes.isEmpty { return nil }
     }
 
-    /// Takes what follows a backslash from `rest`, and returns the byte that it stands for.
+    /// Consumes the escape sequence after a backslash from `rest`, and returns its byte.
     static func escape(_ rest: inout ArraySlice<UInt8>) -> UInt8? {
         switch rest.popFirst() {
         case UInt8(ascii: "n"): return 0x0A
@@ -55,7 +55,7 @@ struct EscapedText: ExpressibleByArgument {
     }
 }
 
-/// A header for every record, as `name=value`.
+/// The `--header name=value` option.
 struct HeaderOption: ExpressibleByArgument {
     let header: RecordHeader
 

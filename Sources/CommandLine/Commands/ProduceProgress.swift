@@ -4,7 +4,7 @@ import Millrace
 import Storage
 import Synchronization
 
-/// What has become of the records of a bulk sender.
+/// Counts the acknowledged and failed records of a producer.
 final class DeliveryCount: Sendable {
     private struct State {
         var acknowledged = 0
@@ -13,12 +13,12 @@ final class DeliveryCount: Sendable {
         var firstError: MillraceError?
     }
 
-    // A lock, because reports come from the client's loop, once a batch.
+    // Delivery reports arrive on the client's event loop, once per batch.
     private let state = Mutex(State())
 
     var acknowledged: Int { state.withLock { $0.acknowledged } }
     var failed: Int { state.withLock { $0.failed } }
-    /// Those among the failed that may have been appended all the same.
+    /// The number of failed records that may nevertheless have been appended.
     var unknown: Int { state.withLock { $0.unknown } }
     var firstError: MillraceError? { state.withLock { $0.firstError } }
 
@@ -36,20 +36,20 @@ final class DeliveryCount: Sendable {
     }
 }
 
-/// How far a `produce` has come, and its report in the end.
+/// Tracks the progress of `millrace produce`, and prints its final summary.
 final class ProduceProgress: Sendable {
     let count = DeliveryCount()
     private let sent = Atomic<Int>(0)
     private let bytes = Atomic<Int>(0)
     private let start = SystemClock.now
     private let hasReported = Atomic<Bool>(false)
-    /// Whether an acknowledgement means that a record was stored.
+    /// Whether the brokers acknowledge records, which is false for `acks=0`.
     private let isAcknowledged: Bool
-    /// What a record is in the input, such as a line.
+    /// The input unit in messages: "line" or "file".
     private let unit: String
-    /// The first of the records with a `completion` that failed, and why.
+    /// The first failure among the records that were sent with a `completion`.
     private let firstFailure = Mutex<(number: Int, error: MillraceError)?>(nil)
-    /// Whether progress is shown: standard error is a terminal, and the input is not typed at it.
+    /// Whether to show a progress line: standard error is a terminal, and standard input is not.
     private let showsLine = isatty(STDERR_FILENO) == 1 && isatty(STDIN_FILENO) == 0
 
     init(_ acks: Acks, unit: String) {
@@ -59,10 +59,10 @@ final class ProduceProgress: Sendable {
 
     var lines: Int { sent.load(ordering: .relaxed) }
 
-    /// The part of the input that comes next, for an error message.
+    /// The position of the next record in the input, for error messages.
     var next: String { "\(unit) \(lines + 1)" }
 
-    /// For the record that comes next: remembers which it was if it fails.
+    /// Returns a callback for the next record that saves its position in the input if it fails.
     func completion() -> @Sendable (Result<RecordMetadata, MillraceError>) -> Void {
         let number = lines + 1
         return { [self] result in
@@ -71,7 +71,7 @@ final class ProduceProgress: Sendable {
         }
     }
 
-    /// Why the first record failed that was sent and not acknowledged.
+    /// A description of the first delivery failure, if any.
     var deliveryFailure: String? {
         if let (number, error) = firstFailure.withLock({ $0 }) {
             return "\(unit) \(number): \(error.text)"
@@ -79,13 +79,13 @@ final class ProduceProgress: Sendable {
         return count.firstError?.text
     }
 
-    /// Takes note of a line that the producer has taken.
+    /// Counts a record that the producer has accepted.
     func add(bytes count: Int) {
         sent.add(1, ordering: .relaxed)
         bytes.add(count, ordering: .relaxed)
     }
 
-    /// Says on standard error what has become of the records; only the first call says anything.
+    /// Prints the summary to standard error; later calls do nothing.
     func report(_ failure: String? = nil) {
         guard !hasReported.exchange(true, ordering: .relaxed) else { return }
         if showsLine { show("") }
@@ -103,12 +103,12 @@ final class ProduceProgress: Sendable {
         let reason = failure ?? (isStopped ? "stopped" : "not every record was acknowledged")
         printError(
             "millrace: \(reason)\n\(acknowledged) of \(sent) records acknowledged, "
-                + "\(sent - acknowledged) not"
-                + (unknown > 0 ? " (\(unknown) of them may have been appended all the same)" : "")
+                + "\(sent - acknowledged) unacknowledged"
+                + (unknown > 0 ? " (\(unknown) of them may have been appended anyway)" : "")
                 + "; reading stopped after \(unit) \(sent)")
     }
 
-    /// Replaces the line of progress; what others write next begins at its start.
+    /// Overwrites the progress line, and leaves the cursor at its start.
     private func show(_ text: String) {
         _ = writeAll(Array("\r\u{1b}[K\(text)\r".utf8), to: STDERR_FILENO)
     }
@@ -122,23 +122,22 @@ final class ProduceProgress: Sendable {
             + "\(rounded(rate.recordsPerSecond, 0)) records/s"
     }
 
-    /// Until the report, tells `notice` whenever records are under way and no answer comes, and shows the
-    /// progress on a terminal.
+    /// Updates the progress line, and reports stalled acknowledgements to `notice`, until the summary is printed.
     ///
-    /// This has a thread of its own, because waiting for input blocks one of the few threads that run tasks.
+    /// This uses a dedicated thread, because waiting for input already blocks a thread of the cooperative pool.
     func watch(_ notice: WaitingNotice) {
         SystemThread.detach(name: "progress") { [self] in
             var finished = -1
             while !hasReported.load(ordering: .relaxed) {
                 usleep(500_000)
                 let now = count.acknowledged + count.failed
-                // A failure after which the client tries again is reported with its reason, which says more.
+                // Prefer the reason of a recent retry, which is more specific.
                 if now == finished, now < lines, notice.reason == nil {
                     notice.retried(
                         MillraceError(
                             code: .requestTimedOut,
-                            message: "records wait for their acknowledgement; the leader of their "
-                                + "partition, or an in-sync replica, does not answer"))
+                            message: "waiting for acknowledgements; the partition leader or "
+                                + "an in-sync replica is not responding"))
                 }
                 finished = now
                 if showsLine, notice.reason == nil, !hasReported.load(ordering: .relaxed) {
@@ -149,7 +148,7 @@ final class ProduceProgress: Sendable {
     }
 }
 
-/// How much in how long, for people.
+/// The number of records and bytes transferred in a given time.
 struct Rate: CustomStringConvertible {
     let records: Int
     let bytes: Int
@@ -160,7 +159,7 @@ struct Rate: CustomStringConvertible {
         return Double(seconds) + Double(attoseconds) / 1e18
     }
 
-    /// 10^6 bytes a second.
+    /// 1 MB is 10^6 bytes.
     var megabytesPerSecond: Double { seconds > 0 ? Double(bytes) / 1e6 / seconds : 0 }
     var recordsPerSecond: Double { seconds > 0 ? Double(records) / seconds : 0 }
 

@@ -2,10 +2,10 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace quorum`: the metadata quorum, as its leader sees it, and changes to its voters.
+/// `millrace quorum`: inspects and manages the metadata quorum.
 struct QuorumCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "quorum", abstract: "Show and change the metadata quorum.",
+        commandName: "quorum", abstract: "Inspect and manage the controller quorum.",
         subcommands: [
             QuorumStatusCommand.self, QuorumReplicationCommand.self, QuorumWatchCommand.self,
             QuorumAddVoterCommand.self, QuorumRemoveVoterCommand.self,
@@ -15,7 +15,7 @@ struct QuorumCommand: AsyncParsableCommand {
 
 struct QuorumStatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Show the leader, its epoch, its log and its voters.")
+        commandName: "status", abstract: "Show the quorum's leader, epoch, log offsets and voters.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -52,15 +52,15 @@ struct QuorumStatusCommand: AsyncParsableCommand {
                 "Observers:        \(list(quorum.observers.filter { !voterIDs.contains($0.id) }))",
             ]
                 + quorum.newDirectories.map {
-                    "Controller \($0.id) runs with the new directory \($0.directoryID ?? "-"), which does not "
-                        + "vote; replace the old one with `millrace quorum add-voter`"
+                    "Controller \($0.id) runs with the new directory \($0.directoryID ?? "-"), which is not in the "
+                        + "voter set; replace the old directory with `millrace quorum add-voter`"
                 })
     }
 
     private func maxLag(of quorum: QuorumDescription) -> String {
         let known = "\(quorum.voters.compactMap(\.lag).max() ?? 0)"
         let silent = quorum.silentVoters
-        return silent.isEmpty ? known : "\(known) (not heard from: \(list(silent)))"
+        return silent.isEmpty ? known : "\(known) (unreachable: \(list(silent)))"
     }
 
     private func list(_ replicas: [QuorumReplicaDescription]) -> String {
@@ -70,10 +70,10 @@ struct QuorumStatusCommand: AsyncParsableCommand {
 }
 
 extension QuorumDescription {
-    /// The voters that the leader has not heard from for a while, or at all.
+    /// The voters that have not fetched from the leader recently.
     var silentVoters: [QuorumReplicaDescription] { voters.filter(isSilent) }
 
-    /// The observers that fetch with a voter's node id and another directory, as after the loss of a disk.
+    /// The observers that have a voter's node ID but another directory ID, as after a disk replacement.
     fileprivate var newDirectories: [QuorumReplicaDescription] {
         observers.filter { observer in
             !isSilent(observer)
@@ -84,7 +84,7 @@ extension QuorumDescription {
     }
 
     private func isSilent(_ replica: QuorumReplicaDescription) -> Bool {
-        // Ages are measured by the leader's clock: the leader's own entry has the time of this answer.
+        // Use the leader's clock: its own entry carries the time of this response.
         let now = voters.compactMap(\.lastFetchTimestamp).max() ?? 0
         return now - (replica.lastFetchTimestamp ?? .min / 2) > 2_500
     }
@@ -103,9 +103,9 @@ extension QuorumDescription {
         ])
     }
 
-    /// The offsets that the leader's log holds, the end exclusive.
+    /// The offset range of the leader's log, with an exclusive end.
     var logText: String {
-        guard let start = logStartOffset, let end = logEndOffset else { return "not known" }
+        guard let start = logStartOffset, let end = logEndOffset else { return "unknown" }
         return "\(start) to \(end)"
     }
 }
@@ -125,7 +125,7 @@ extension SnapshotDescription {
 }
 
 extension [QuorumReplicaDescription] {
-    /// Every voter as `quorum add-voter` takes it, without its directory.
+    /// The voters in the syntax of `quorum add-voter`, without directory IDs.
     var voterText: String {
         let voters = self.sorted { $0.id < $1.id }.map { voter in
             voter.host.isEmpty
@@ -139,7 +139,7 @@ extension [QuorumReplicaDescription] {
 struct QuorumReplicationCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replication",
-        abstract: "Show every voter's and observer's log end, lag and last fetch.")
+        abstract: "Show the log end offset, lag and last fetch of each voter and observer.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
@@ -175,14 +175,12 @@ struct QuorumReplicationCommand: AsyncParsableCommand {
             ]),
             text: table.lines + [
                 "",
-                "Log of the leader: \(quorum.logText). Its snapshot: "
+                "Leader log: \(quorum.logText). Snapshot: "
                     + "\(quorum.snapshot?.text ?? "none").",
             ])
     }
 
-    /// How long ago that was.
-    ///
-    /// The leader fetches from nobody.
+    /// Formats the age of a fetch timestamp, which the leader does not have.
     private func age(_ timestamp: Int64?, of status: String) -> String {
         if status == "leader" { return "-" }
         guard let timestamp else { return "never" }

@@ -2,17 +2,17 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// A controller as the voter commands take it: `ID@HOST:PORT[/DIRECTORY-ID]` or `ID[/DIRECTORY-ID]`.
+/// A voter argument: `ID@HOST:PORT[/DIRECTORY-ID]` or `ID[/DIRECTORY-ID]`.
 struct VoterArgument: Hashable, Sendable {
     var id: Int32
     var address: BrokerAddress?
     var directoryID: String?
 
-    /// Parses what `quorum add-voter` takes.
+    /// Parses the argument of `quorum add-voter`.
     static func withAddress(_ text: String) throws(ValidationError) -> VoterArgument {
         let wrong = ValidationError(
-            "'\(text)' is not ID@HOST:PORT[/DIRECTORY-ID]; write it like"
-                + " 1004@127.0.0.1:19095, with the controller's node.id and its listener.")
+            "'\(text)' is not ID@HOST:PORT[/DIRECTORY-ID]. Use the controller's node.id and listener,"
+                + " for example 1004@127.0.0.1:19095.")
         guard let at = text.firstIndex(of: "@") else { throw wrong }
         let (rest, directory) = try split(text[text.index(after: at)...])
         guard let id = Int32(text[..<at]), id >= 0, let address = BrokerAddress(rest) else {
@@ -21,12 +21,12 @@ struct VoterArgument: Hashable, Sendable {
         return VoterArgument(id: id, address: address, directoryID: directory)
     }
 
-    /// Parses what `quorum remove-voter` takes.
+    /// Parses the argument of `quorum remove-voter`.
     static func withoutAddress(_ text: String) throws(ValidationError) -> VoterArgument {
         let (rest, directory) = try split(text[...])
         guard let id = Int32(rest), id >= 0 else {
             throw ValidationError(
-                "'\(text)' is not ID[/DIRECTORY-ID]; write it like 1004, the voter's node id.")
+                "'\(text)' is not ID[/DIRECTORY-ID]. Use the voter's node ID, for example 1004.")
         }
         return VoterArgument(id: id, address: nil, directoryID: directory)
     }
@@ -38,66 +38,67 @@ struct VoterArgument: Hashable, Sendable {
         let directory = String(text[text.index(after: slash)...])
         guard UniqueID(directory) != nil else {
             throw ValidationError(
-                "'\(directory)' is not a directory id; `millrace storage info` prints a node's.")
+                "'\(directory)' is not a directory ID; `millrace storage info` shows a node's IDs.")
         }
         return (text[..<slash], directory)
     }
 }
 
-/// How long a change of the quorum may take.
+/// The `--timeout` option of quorum changes.
 struct PatienceOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("How long it may take.", valueName: "seconds"))
+    @Option(
+        help: ArgumentHelp("How long to wait for the change to complete.", valueName: "seconds"))
     var timeout = 30
 
     func validate() throws {
         guard (1...3_600).contains(timeout) else {
-            throw ValidationError("--timeout takes 1 to 3600 seconds.")
+            throw ValidationError("--timeout must be between 1 and 3600 seconds.")
         }
     }
 
     var duration: Duration { .seconds(timeout) }
 }
 
-/// Whether a change of the voters is made although it would leave no live majority.
+/// The `--force` flag for voter changes that would leave no live majority.
 struct VoterForceOptions: ParsableArguments {
     @Flag(
         help: """
-            Make the change even if the live, caught-up voters are no majority afterwards. The quorum \
-            then has no leader until enough of the remaining voters are back.
+            Apply the change even if the live, caught-up voters would not form a majority. The quorum then \
+            has no leader until enough of the remaining voters return.
             """)
     var force = false
 
-    /// Runs a change of the voters, and explains why a forced one may get no response.
+    /// Runs a voter change, and explains the consequences if a forced change times out.
     func explainingTimeout<Value>(_ change: () async throws -> Value) async throws -> Value {
         do {
             return try await change()
         } catch let error as MillraceError where force && error.isRetriable {
             throw CommandFailure(
-                "the change is not confirmed (\(error.message)). If it was written, it stays uncommitted until a "
-                    + "majority of the new voters is back, and the next leader may discard it; check with "
+                "the change was not confirmed (\(error.message)). If it was written, it stays uncommitted until a "
+                    + "majority of the new voters is up, and the next leader may discard it; check with "
                     + "`millrace quorum status`")
         }
     }
 }
 
-/// `millrace quorum add-voter`: makes a controller that follows the quorum a voter.
+/// `millrace quorum add-voter`: promotes an observer to a voter.
 struct QuorumAddVoterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add-voter",
-        abstract: "Make a running controller that follows the quorum a voter.",
+        abstract: "Add a running controller to the quorum as a voter.",
         discussion: """
-            Format the controller with --no-initial-controllers and start it first; this waits until it \
-            has caught up. One change at a time. An even number of voters survives no more failures \
-            than the odd number below it.
+            Format the controller with --no-initial-controllers and start it first. The command waits until it has \
+            caught up. Only one voter change can be in progress at a time. Prefer an odd number of voters: four \
+            tolerate no more failures than three.
 
-            This also replaces a lost disk: if a voter with the same node id and another directory has \
-            stopped, it is removed and the running controller is added in its place.
+            Also use this command after replacing a controller's disk. If a stopped voter has the same node ID and a \
+            different directory ID, the running controller replaces it.
             """)
 
     @Argument(
         help: ArgumentHelp(
-            "The controller's node.id, its listener, and the id of its metadata directory (needed"
-                + " only if several have this node.id).",
+            "The controller's node.id and listener. The metadata directory ID is required"
+                + " only if several controllers share this node.id.",
             valueName: "id@host:port[/directory-id]"))
     var voter: String
 
@@ -121,27 +122,27 @@ struct QuorumAddVoterCommand: AsyncParsableCommand {
                     validateOnly: trial.dryRun, timeout: patience.duration)
             }
         }
-        let outcome = trial.dryRun ? "would be a voter" : "is a voter now"
+        let outcome = trial.dryRun ? "would become a voter" : "is now a voter"
         printResult(
             output.output, json: voters.votersJSON(dryRun: trial.dryRun),
             text: ["Controller \(voter.id) \(outcome). Voters: \(voters.voterText)"])
     }
 }
 
-/// `millrace quorum remove-voter`: makes a voter an observer.
+/// `millrace quorum remove-voter`: demotes a voter to an observer.
 struct QuorumRemoveVoterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove-voter",
-        abstract: "Make a voter an observer; also one that is gone for good.",
+        abstract: "Remove a voter from the quorum, whether it is running or not.",
         discussion: """
-            The change is refused if the live, caught-up voters would be no majority afterwards, so remove \
-            dead voters first. A controller that is removed keeps following the quorum until it is \
-            stopped. To replace a voter whose disk is lost, `add-voter` alone is enough.
+            The change is rejected if the remaining live, caught-up voters would not form a majority, so remove failed \
+            voters first. A removed controller remains an observer until it is stopped. To replace a voter's lost disk, \
+            use only `add-voter`.
             """)
 
     @Argument(
         help: ArgumentHelp(
-            "The voter's node id; with a directory id, only a voter that has this directory.",
+            "The voter's node ID. If a directory ID is given, it must match too.",
             valueName: "id[/directory-id]"))
     var voter: String
 
@@ -171,18 +172,19 @@ struct QuorumRemoveVoterCommand: AsyncParsableCommand {
     }
 }
 
-/// `millrace quorum transfer`: hands the leadership to another voter.
+/// `millrace quorum transfer`: transfers the quorum leadership to another voter.
 struct QuorumTransferCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer",
-        abstract:
-            "Hand the leadership to another voter, for example before its machine is stopped.",
-        discussion: "A voter that is down or lagging is refused, and the current leader stays."
+        abstract: "Transfer quorum leadership to another voter, for example before maintenance.",
+        discussion:
+            "If the target voter is down or lagging, the transfer is rejected and the leader does not change."
     )
 
     @Option(
         help: ArgumentHelp(
-            "The voter that should lead; else the one with most of the log.", valueName: "id"))
+            "The node ID of the new leader. Defaults to the most up-to-date voter.", valueName: "id"
+        ))
     var to: Int32?
 
     @OptionGroup var patience: PatienceOptions
@@ -190,7 +192,7 @@ struct QuorumTransferCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        if let to, to < 0 { throw ValidationError("--to takes the node id of a voter.") }
+        if let to, to < 0 { throw ValidationError("--to must be a voter's node ID.") }
     }
 
     func run() async throws {
@@ -202,7 +204,7 @@ struct QuorumTransferCommand: AsyncParsableCommand {
             json: .object([
                 ("leaderId", JSONValue(leader.id)), ("leaderEpoch", JSONValue(leader.epoch)),
             ]),
-            text: ["Controller \(leader.id) leads now, epoch \(leader.epoch)"])
+            text: ["Controller \(leader.id) is now the leader, epoch \(leader.epoch)"])
     }
 }
 

@@ -2,21 +2,21 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace quorum watch`: a view of the quorum that is refreshed until Ctrl-C.
+/// `millrace quorum watch`: shows a live view of the quorum.
 struct QuorumWatchCommand: AsyncParsableCommand {
     private static let interval = Duration.milliseconds(500)
-    /// A node that takes longer than this to answer counts as unreachable in this round.
+    /// The timeout of each refresh.
     private static let patience = Duration.seconds(2)
 
     static let configuration = CommandConfiguration(
         commandName: "watch",
-        abstract: "Show the quorum live: leader, epoch, log, and how far everybody is behind.",
+        abstract: "Show a live view of the quorum's leader, epoch, log and replication lag.",
         discussion: """
-            On a terminal the view is refreshed twice a second until Ctrl-C. Elsewhere, or with --once, \
-            it is printed once.
+            On a terminal, the view refreshes twice per second until Ctrl-C. Otherwise, or with --once, it is printed \
+            once.
             """)
 
-    @Flag(help: "Print the view once and end.")
+    @Flag(help: "Print the view once and exit.")
     var once = false
 
     @OptionGroup var client: ClientOptions
@@ -25,7 +25,7 @@ struct QuorumWatchCommand: AsyncParsableCommand {
     func validate() throws {
         guard output.output == .text || once || !Terminal.isInteractive else {
             throw ValidationError(
-                "--output json prints one view: add --once, or use `millrace quorum status`.")
+                "--output json requires --once on a terminal; or use `millrace quorum status`.")
         }
     }
 
@@ -61,27 +61,27 @@ struct QuorumWatchCommand: AsyncParsableCommand {
     }
 }
 
-/// What `quorum watch` shows: the newest answer, and what happened since it began.
+/// The state of `quorum watch`: the latest response and recent events.
 struct QuorumView {
     private static let eventLimit = 8
     private var quorum: QuorumDescription?
-    /// When the quorum was last heard from, in milliseconds since 1970.
+    /// The time of the last successful response, in milliseconds since the Unix epoch.
     private var heardAt: Int64?
-    /// Why it was not heard from just now.
+    /// The error of the latest request, if it failed.
     private var failure: MillraceError?
-    /// The newest last.
+    /// Oldest first.
     private var events: [String] = []
 
     mutating func update(_ answer: Result<QuorumDescription, MillraceError>, now: Int64) {
         switch answer {
         case .success(let new):
-            if failure != nil { note("the quorum answers again", now) }
+            if failure != nil { note("the quorum is responding again", now) }
             failure = nil
             if let quorum { noteChanges(from: quorum, to: new, now) }
             quorum = new
             heardAt = now
         case .failure(let error):
-            if failure == nil { note("no answer: \(error.code)", now) }
+            if failure == nil { note("request failed: \(error.code)", now) }
             failure = error
         }
     }
@@ -89,7 +89,7 @@ struct QuorumView {
     private mutating func noteChanges(
         from old: QuorumDescription, to new: QuorumDescription, _ now: Int64
     ) {
-        let leader = { (id: Int32?) in id.map { "\($0)" } ?? "nobody" }
+        let leader = { (id: Int32?) in id.map { "\($0)" } ?? "none" }
         if old.leaderID != new.leaderID || old.leaderEpoch != new.leaderEpoch {
             note(
                 "leader \(leader(old.leaderID)) in epoch \(old.leaderEpoch) → "
@@ -108,29 +108,29 @@ struct QuorumView {
         if events.count > Self.eventLimit { events.removeFirst() }
     }
 
-    /// The view as lines of text.
     func lines(now: Int64, isLive: Bool = false) -> [String] {
         var lines: [String] = []
         if let quorum {
             let leader = quorum.leaderID.map { "\($0)" } ?? "none"
             lines = [
                 "Cluster \(quorum.clusterID)    \(ClockText.timeOfDay(now))"
-                    + (isLive ? "    Ctrl-C ends" : ""),
+                    + (isLive ? "    Ctrl-C to exit" : ""),
                 "",
                 "Leader           \(leader), epoch \(quorum.leaderEpoch)",
                 "High watermark   \(quorum.highWatermark)",
                 "Log              \(quorum.logText)",
-                "Newest snapshot  \(quorum.snapshot?.text ?? "none")",
+                "Latest snapshot  \(quorum.snapshot?.text ?? "none")",
                 "",
             ]
             lines += replicaLines(of: quorum, now: now)
         } else {
-            lines = ["Waiting for the quorum    \(ClockText.timeOfDay(now))    Ctrl-C ends"]
+            lines = ["Waiting for the quorum    \(ClockText.timeOfDay(now))    Ctrl-C to exit"]
         }
         if let failure {
-            let since = heardAt.map { "No answer for \(ClockText.age(now - $0))" } ?? "No answer"
+            let since =
+                heardAt.map { "No response for \(ClockText.age(now - $0))" } ?? "No response"
             lines += ["", "\(since): \(failure.text)"]
-            if quorum != nil { lines.append("What is above may have changed since.") }
+            if quorum != nil { lines.append("The data above may be stale.") }
         }
         if !events.isEmpty { lines += [""] + events }
         return lines
@@ -154,9 +154,9 @@ struct QuorumView {
         return table.lines
     }
 
-    /// One cell for a lag of 1, and one more for each doubling: what matters is how long it will take.
+    /// Returns a logarithmic bar: one cell for a lag of 1, and one more for each doubling.
     static func bar(_ lag: Int64?) -> String {
-        guard let lag else { return "not heard from" }
+        guard let lag else { return "no contact" }
         guard lag > 0 else { return "·" }
         return String(repeating: "█", count: Int64.bitWidth - lag.leadingZeroBitCount)
     }

@@ -3,25 +3,24 @@ import ArgumentParser
 import Essentials
 import Protocol
 
-/// `millrace quota`: how much a user or a client may ask of each broker.
+/// `millrace quota`: manages client quotas.
 struct QuotaCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quota",
-        abstract: "Limit what users and clients may write, read and ask at each broker.",
+        abstract: "Manage produce, fetch and request quotas.",
         discussion: """
-            The most specific quota holds, and a user's goes before a client's. `millrace cluster top` shows whom \
-            they slow.
+            Quotas apply per broker. The most specific quota wins, and a user quota takes precedence over a client ID \
+            quota. `millrace cluster top` shows which clients are being throttled.
             """,
         subcommands: [Assign.self, List.self, Delete.self])
 
     struct OwnerOptions: ParsableArguments {
-        @Option(help: "A user, or * for each one without a quota of its own.") var user: String?
-        @Option(help: "A client id, or * for each one without a quota of its own.") var clientId:
-            String?
+        @Option(help: "A user name, or * for the default user quota.") var user: String?
+        @Option(help: "A client ID, or * for the default client ID quota.") var clientId: String?
 
         func validate() throws {
             guard user != nil || clientId != nil else {
-                throw ValidationError("Give --user, --client-id or both.")
+                throw ValidationError("Specify --user, --client-id or both.")
             }
         }
 
@@ -35,14 +34,17 @@ struct QuotaCommand: AsyncParsableCommand {
     }
 
     struct Assign: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(commandName: "set", abstract: "Set quotas.")
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Set quotas for a user or client ID.")
 
         @OptionGroup var owner: OwnerOptions
-        @Option(help: ArgumentHelp("Bytes written a second, such as 10MB.", valueName: "bytes"))
+        @Option(
+            help: ArgumentHelp(
+                "Produce quota in bytes per second, such as 10MB.", valueName: "bytes"))
         var produce: ByteCount?
-        @Option(help: ArgumentHelp("Bytes read a second.", valueName: "bytes")) var fetch:
-            ByteCount?
-        @Option(help: "Requests a second.") var requests: Int64?
+        @Option(help: ArgumentHelp("Fetch quota in bytes per second.", valueName: "bytes"))
+        var fetch: ByteCount?
+        @Option(help: "Request quota in requests per second.") var requests: Int64?
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
 
@@ -53,7 +55,8 @@ struct QuotaCommand: AsyncParsableCommand {
 
         func validate() throws {
             guard !changes.isEmpty, requests ?? 1 > 0 else {
-                throw ValidationError("Give --produce, --fetch or --requests, with 1 or more.")
+                throw ValidationError(
+                    "Specify a positive value for --produce, --fetch or --requests.")
             }
         }
 
@@ -61,13 +64,13 @@ struct QuotaCommand: AsyncParsableCommand {
             try await client.alterAccess { _ in changes }
             printResult(
                 output.output, json: .object(owner.json + [("changed", .bool(true))]),
-                text: changes.map { "The \($0) a second" })
+                text: changes.map { "The \($0) per second" })
         }
     }
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Delete all quotas of a user or a client.")
+            commandName: "delete", abstract: "Delete all quotas of a user or client ID.")
 
         @OptionGroup var owner: OwnerOptions
         @OptionGroup var client: ClientOptions
@@ -81,7 +84,7 @@ struct QuotaCommand: AsyncParsableCommand {
                         $0.user.hasSameBytes(as: key.user) && $0.clientID == key.clientID
                     })
                 else {
-                    throw CommandFailure("there is no such quota; see `millrace quota list`")
+                    throw CommandFailure("quota not found; see `millrace quota list`")
                 }
                 return QuotaKind.allCases.map { .quota(owner.key($0), perSecond: nil) }
             }

@@ -3,7 +3,7 @@ import Essentials
 import FoundationEssentials
 import Millrace
 
-/// Which partitions are to have which other brokers, and how much has to be copied for that.
+/// The target replicas of the partitions to reassign, and the number of bytes to copy.
 struct ReassignmentPlan {
     typealias Move = ReassignmentPlanner.Move
 
@@ -11,7 +11,7 @@ struct ReassignmentPlan {
     /// Explicit assignments that move nothing, and only pin their partitions.
     var unchanged: [Millrace.PartitionReassignment] = []
 
-    /// Bytes that brokers copy from one another.
+    /// The total bytes that the new replicas must copy.
     var bytes: Int64 { moves.reduce(0) { $0 + $1.bytes * Int64($1.added.count) } }
 
     var requests: [Millrace.PartitionReassignment] {
@@ -21,7 +21,7 @@ struct ReassignmentPlan {
         }
     }
 
-    /// The brokers that partitions have in the end.
+    /// The target replicas of each partition.
     var targets: [Millrace.TopicPartition: [Int32]] {
         var targets: [Millrace.TopicPartition: [Int32]] = [:]
         for move in moves {
@@ -30,11 +30,11 @@ struct ReassignmentPlan {
         return targets
     }
 
-    /// So many of the moves are shown to people.
+    /// The maximum number of moves in the text output.
     private static let maxLines = 40
 
     var lines: [String] {
-        var table = Table("PARTITION", "FROM", "TO", "COPIED BY", "BYTES")
+        var table = Table("PARTITION", "FROM", "TO", "ADDING", "BYTES")
         for move in moves.prefix(Self.maxLines) {
             table.add(
                 "\(move.topic)-\(move.partition)", idList(move.from), idList(move.to),
@@ -42,10 +42,10 @@ struct ReassignmentPlan {
         }
         let rest = moves.count - Self.maxLines
         return table.lines + (rest > 0 ? ["and \(rest) more"] : [])
-            + ["To change: \(counted(moves.count, "partition")). To copy: \(byteText(bytes))."]
+            + ["Plan: reassign \(counted(moves.count, "partition")), copy \(byteText(bytes))."]
     }
 
-    /// In the form that Kafka's tools write and read, with more in it; `--plan` reads it.
+    /// The plan in a superset of Kafka's reassignment JSON format, which `--plan` reads.
     var json: JSONValue {
         .object([
             ("version", .integer(1)), ("bytes", JSONValue(bytes)),
@@ -77,14 +77,14 @@ struct ReassignmentPlan {
         var partitions: [Partition]
     }
 
-    /// Reads a plan as Kafka's tools and `--dry-run --output json` write it.
+    /// Reads a plan written by Kafka's tools or by `--dry-run --output json`.
     static func read(
         _ path: String
     ) throws(CommandFailure) -> [Millrace.PartitionReassignment] {
         let text = Data(try readText(of: path).utf8)
         guard let file = try? JSONDecoder().decode(File.self, from: text) else {
             throw CommandFailure(
-                #"\#(path) is not a plan such as {"partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}"#
+                #"\#(path) is not a reassignment plan; expected {"partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}"#
             )
         }
         return file.partitions.map {
@@ -94,11 +94,11 @@ struct ReassignmentPlan {
     }
 }
 
-/// Where everything is, as a plan begins with it.
+/// The current replica placement, from which plans are computed.
 struct ClusterPlacement {
     let topics: [TopicDescription]
     private let brokers: [Millrace.NodeDescription]
-    /// What one replica of each partition takes.
+    /// The size of each partition's largest replica, in bytes.
     private let sizes: [Millrace.TopicPartition: Int64]
 
     init(by admin: Admin) async throws(MillraceError) {
@@ -117,7 +117,7 @@ struct ClusterPlacement {
             topic.partitions.map { partition in
                 let name = Millrace.TopicPartition(
                     topic: topic.name, partition: partition.partition)
-                // What is under way already counts as done.
+                // Treat reassignments in progress as completed.
                 let replicas =
                     partition.targetReplicas.isEmpty ? partition.replicas : partition.targetReplicas
                 return ReassignmentPlanner.Partition(
@@ -140,7 +140,7 @@ struct ClusterPlacement {
         ReassignmentPlanner(brokers: candidates, partitions: partitions)
     }
 
-    /// What somebody has written down, as a plan.
+    /// Returns the plan for explicit assignments.
     func plan(
         _ requests: [Millrace.PartitionReassignment]
     ) throws(CommandFailure) -> ReassignmentPlan {
@@ -153,7 +153,7 @@ struct ClusterPlacement {
         for request in requests {
             let name = Millrace.TopicPartition(topic: request.topic, partition: request.partition)
             guard let partition = known[name] else {
-                throw CommandFailure("there is no partition \(name)")
+                throw CommandFailure("partition \(name) does not exist")
             }
             let replicas = request.replicas.map { NodeID($0) }
             guard replicas != partition.replicas else {
@@ -168,18 +168,18 @@ struct ClusterPlacement {
         return ReassignmentPlan(moves: moves, unchanged: unchanged)
     }
 
-    /// Has one worked out: to empty brokers, for another number of replicas, or, without either, for an even load.
+    /// Computes a plan that drains brokers, changes the replication factor or, if neither is given, rebalances.
     ///
-    /// - Parameter topics: those that get other numbers of replicas; all if there are none.
+    /// - Parameter names: The topics whose replication factor changes; empty for all topics.
     func plan(
         draining brokers: [Int32], replicationFactor: Int?, topics names: [String]
     ) throws -> ReassignmentPlan {
         for id in brokers where !self.brokers.contains(where: { $0.id == id }) {
-            throw CommandFailure("the cluster has no broker \(id)")
+            throw CommandFailure("broker \(id) is not registered; see `millrace cluster`")
         }
         let known = Set(topics.map(\.name))
         for name in names where !known.contains(name) {
-            throw CommandFailure("there is no topic '\(name)'")
+            throw CommandFailure("topic '\(name)' does not exist")
         }
         let moves: [ReassignmentPlan.Move]
         do throws(Failure) {

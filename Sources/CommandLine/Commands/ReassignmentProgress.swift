@@ -1,16 +1,16 @@
 import Essentials
 import Millrace
 
-/// How far reassignments have come, by what the brokers say.
+/// The progress of reassignments, as reported by the brokers.
 struct ReassignmentProgress {
     struct Partition {
         var name: Millrace.TopicPartition
         var description: PartitionDescription
-        /// What has been copied so far, and what there is to copy.
+        /// The bytes copied so far, out of `total`.
         var copied: Int64
         var total: Int64
 
-        /// Replicas that are added, can't be used, and hold everything up.
+        /// The offline target replicas, which block the reassignment.
         var awaited: [Int32] {
             description.targetReplicas.filter { description.offlineReplicas.contains($0) }
         }
@@ -20,18 +20,18 @@ struct ReassignmentProgress {
         }
     }
 
-    /// Those that are under way.
+    /// The partitions being reassigned.
     private(set) var partitions: [Partition] = []
-    /// The replicas of all others.
+    /// The replicas of the selected partitions that are not being reassigned.
     private(set) var settled: [Millrace.TopicPartition: [Int32]] = [:]
 
-    /// Bytes that are left to copy.
+    /// The bytes left to copy.
     var remaining: Int64 { max(0, total - copied) }
 
     var copied: Int64 { partitions.reduce(0) { $0 + $1.copied } }
     var total: Int64 { partitions.reduce(0) { $0 + $1.total } }
 
-    /// - Parameter isWanted: which partitions to look at.
+    /// - Parameter isSelected: Selects the partitions to include.
     init(
         by admin: Admin, where isWanted: (Millrace.TopicPartition) -> Bool
     ) async throws(MillraceError) {
@@ -67,7 +67,7 @@ struct ReassignmentProgress {
     }
 
     var table: [String] {
-        var table = Table("PARTITION", "REPLICAS", "IN SYNC", "ADDED", "REMOVED", "COPIED", "")
+        var table = Table("PARTITION", "REPLICAS", "ISR", "ADDING", "REMOVING", "COPIED", "")
         for partition in partitions {
             let waits = partition.awaited.map { "\($0)" }.joined(separator: ", ")
             table.add(
@@ -75,7 +75,7 @@ struct ReassignmentProgress {
                 idList(partition.description.isr), idList(partition.description.addingReplicas),
                 idList(partition.removed),
                 "\(byteText(partition.copied)) of \(byteText(partition.total))",
-                waits.isEmpty ? "" : "waits for broker \(waits)")
+                waits.isEmpty ? "" : "waiting for broker \(waits)")
         }
         return table.lines
     }
@@ -92,7 +92,7 @@ struct ReassignmentProgress {
                     ("adding", JSONValue(partition.description.addingReplicas)),
                     ("removing", JSONValue(partition.removed)),
                     ("copied", JSONValue(partition.copied)), ("total", JSONValue(partition.total)),
-                    ("waitsFor", JSONValue(partition.awaited)),
+                    ("waitingFor", JSONValue(partition.awaited)),
                 ])
             })
     }

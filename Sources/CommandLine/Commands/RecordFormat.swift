@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// What `millrace consume` writes of each record.
+/// The output format of consumed records.
 enum RecordFormat {
     case value
     case keyValue
@@ -15,14 +15,14 @@ enum RecordFormat {
         default:
             guard text.contains(where: { "%\\".contains($0) }) else {
                 throw ValidationError(
-                    "it is value, key-value, json or a template with %s and the like")
+                    "expected value, key-value, json or a template with placeholders such as %s")
             }
             self = .template(try RecordTemplate(text))
         }
     }
 }
 
-/// Text with places for parts of a record, written as kcat's users know it.
+/// A kcat-style format string with placeholders for the fields of a record.
 struct RecordTemplate {
     enum Part {
         case text([UInt8])
@@ -38,8 +38,8 @@ struct RecordTemplate {
     }
 
     static let help = """
-        %t topic, %p partition, %o offset, %T timestamp in milliseconds since 1970, %k key, %K its length, \
-        %s value, %S its length, %h headers, %% a percent sign, \\n \\t \\r \\\\ \\xHH as in C
+        %t topic, %p partition, %o offset, %T timestamp (Unix milliseconds), %k key, %K key length, \
+        %s value, %S value length, %h headers, %% percent sign, and the escapes \\n \\t \\r \\\\ \\xHH
         """
 
     private(set) var parts: [Part] = []
@@ -52,7 +52,7 @@ struct RecordTemplate {
                 guard let plain = byte == UInt8(ascii: "\\") ? EscapedText.escape(&rest) : byte
                 else {
                     throw ValidationError(
-                        #"a backslash has to begin one of these: \n \t \r \0 \\ \xHH"#)
+                        #"invalid escape sequence; expected one of \n \t \r \0 \\ \xHH"#)
                 }
                 literal.append(plain)
                 continue
@@ -82,7 +82,7 @@ struct RecordTemplate {
         case UInt8(ascii: "S"): return .valueLength
         case UInt8(ascii: "h"): return .headers
         default:
-            throw ValidationError("what follows a percent sign has to be one of these: \(help)")
+            throw ValidationError("invalid placeholder; a template may contain \(help)")
         }
     }
 

@@ -2,11 +2,11 @@ import Essentials
 import Millrace
 import NIOCore
 
-/// Makes records of what `millrace produce` reads.
+/// Converts the input of `millrace produce` into records, and enqueues them.
 ///
-/// Plain values, since it runs for every line.
+/// The options are copied into plain stored properties, because this code runs for every line.
 struct RecordSender {
-    /// Records up to this size are not refused for it: the smallest limit that makes sense is larger.
+    /// Records up to this size are below any sensible size limit, so they need no individual completion callback.
     private static let smallBytes = 64 << 10
 
     let producer: Producer
@@ -14,7 +14,7 @@ struct RecordSender {
     private let topic: String
     private let isJSON: Bool
     private let partition: Int32?
-    /// A partitioner was asked for, so what a line says does not count.
+    /// Whether `--partitioner` overrides the partition in the JSON input.
     private let ignoresPartition: Bool
     private let keySeparator: [UInt8]?
     private let key: ByteBuffer?
@@ -34,7 +34,7 @@ struct RecordSender {
         emptyIsTombstone = command.emptyIsTombstone
     }
 
-    /// False when there is no room now.
+    /// Enqueues one record, or returns `false` if the producer's buffer is full.
     func send(_ bytes: UnsafeRawBufferPointer, _ timestamp: Int64) throws -> Bool {
         if isJSON { return try send(JSONRecord(ByteBuffer(bytes: bytes)), timestamp) }
         let (ownKey, value) = split(bytes)
@@ -62,7 +62,7 @@ struct RecordSender {
             completion: progress.completion())
     }
 
-    /// Key and value of a line; no key when no separator is asked for, or none is in the line.
+    /// Splits a line into key and value; the key is `nil` if no separator is configured or found.
     private func split(
         _ line: UnsafeRawBufferPointer
     ) -> (key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer) {

@@ -2,7 +2,7 @@ import FoundationEssentials
 import Millrace
 import NIOCore
 
-/// Writes records in one of the formats.
+/// Writes consumed records in a `RecordFormat`.
 struct RecordWriter {
     let format: RecordFormat
     let keySeparator: String
@@ -65,7 +65,7 @@ extension ConsumedRecord {
         ])
     }
 
-    /// Text if the bytes are UTF-8, and else an object that says what they are.
+    /// Returns a string for valid UTF-8, and `{"base64": "…"}` otherwise.
     static func json(_ bytes: ByteBuffer?) -> JSONValue {
         guard let bytes else { return .null }
         if let text = String(validating: bytes.readableBytesView, as: UTF8.self) {

@@ -4,83 +4,85 @@ import Glibc
 import Millrace
 import NIOCore
 
-/// `millrace search TOPIC`: the brokers look through their records, and send only those that match.
+/// `millrace search`: finds records with filters that the brokers evaluate.
 struct SearchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "search", abstract: "Find records by key, header, text, JSON path or time.",
+        commandName: "search", abstract: "Search a topic by key, header, text, JSON path or time.",
         discussion: """
-            The brokers look through all partitions at once, and send only what meets every condition. Hits of \
-            one partition come oldest first; partitions are mixed. The exit code is 1 if nothing is found.
+            The brokers scan all partitions in parallel and return only the records that match every filter. Results \
+            are ordered within a partition, and interleaved across partitions. Exits with status 1 if nothing matches.
 
               millrace search orders --key customer-42
               millrace search orders --json 'items[*].sku=A-17' --from-time -2h
               millrace search logs --text timeout --header level=error --format value
 
-            The formats are those of `millrace consume`.
+            See `millrace consume --help` for the output formats.
             """)
 
-    @Argument(help: "The topic to look through.")
+    @Argument(help: "The topic to search.")
     var topic: String
 
-    @Option(parsing: .unconditional, help: "Records with this whole key.")
+    @Option(parsing: .unconditional, help: "Match records with exactly this key.")
     var key: String?
 
-    @Option(help: ArgumentHelp("Records with this header.", valueName: "name[=value]"))
+    @Option(help: ArgumentHelp("Match records with this header.", valueName: "name[=value]"))
     var header: HeaderFilter?
 
     @Option(
         parsing: .unconditional,
-        help: "Records with this text somewhere in their key or value; upper and lower case differ."
+        help: "Match records whose key or value contains this text (case-sensitive)."
     )
     var text: String?
 
     @Option(
         help: ArgumentHelp(
-            "Records whose value is JSON with something, or with this string or number, at a path such as"
-                + " customer.id or items[0].sku.", valueName: "path[=value]"))
+            "Match JSON values in which this path, such as customer.id or items[0].sku, exists or equals the"
+                + " given string or number.", valueName: "path[=value]"))
     var json: String?
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Records since \(TimePoint.help).", valueName: "time"))
+        help: ArgumentHelp(
+            "Match records at or after this time: \(TimePoint.help).", valueName: "time"))
     var fromTime: TimePoint?
 
     @Option(
-        parsing: .unconditional, help: ArgumentHelp("Records before this time.", valueName: "time"))
+        parsing: .unconditional,
+        help: ArgumentHelp("Match records before this time.", valueName: "time"))
     var toTime: TimePoint?
 
-    @Option(help: ArgumentHelp("Records at this offset or after it.", valueName: "offset"))
+    @Option(help: ArgumentHelp("Match records at or after this offset.", valueName: "offset"))
     var fromOffset: Int64?
 
-    @Option(help: ArgumentHelp("Records before this offset.", valueName: "offset"))
+    @Option(help: ArgumentHelp("Match records before this offset.", valueName: "offset"))
     var toOffset: Int64?
 
     @Option(
-        name: .long, parsing: .singleValue, help: "Look through this partition only; repeatable.")
+        name: .long, parsing: .singleValue, help: "Search only this partition (repeatable).")
     var partition: [Int32] = []
 
-    @Flag(help: "Find the records of aborted and open transactions, too.")
+    @Flag(help: "Include records of aborted and open transactions.")
     var readUncommitted = false
 
-    @Option(help: "End after this many hits.")
+    @Option(help: "Exit after this many matches.")
     var maxHits: Int?
 
     @Option(
         help: ArgumentHelp(
-            "What to write of each record: value, key-value, json or a template.",
+            "Output format: value, key-value, json or a template.",
             valueName: "format"),
         transform: { try RecordFormat($0) })
     var format = RecordFormat.json
 
     @OptionGroup var client: ClientOptions
 
-    /// So many partitions are searched at the same time.
+    /// The maximum number of partitions that are searched concurrently.
     private static let maxCalls = 64
 
     func validate() throws {
         if let maxHits, maxHits < 1 { throw ValidationError("--max-hits must be at least 1.") }
         if fromOffset ?? 0 < 0 || toOffset ?? 0 < 0 {
-            throw ValidationError("--from-offset and --to-offset must be 0 or more.")
+            throw ValidationError("--from-offset and --to-offset must not be negative.")
         }
         if text == "" || json == "" {
             throw ValidationError("--text and --json must not be empty.")
@@ -94,7 +96,7 @@ struct SearchCommand: AsyncParsableCommand {
             RecordHeader(name: header.name, value: header.value.map { ByteBuffer(bytes: $0) })
         }
         query.text = text
-        // A name between brackets and quotes may have an equals sign.
+        // A quoted name in brackets may contain an equals sign.
         if let parts = json?.wholeMatch(of: /(?s)((?:\["[^"]*"\]|\['[^']*'\]|[^=])*+)(?:=(.*))?/) {
             query.jsonPath = String(parts.1)
             query.jsonValue = parts.2.map(String.init)
@@ -117,11 +119,12 @@ struct SearchCommand: AsyncParsableCommand {
                 try await selection.names(by: admin).map(\.partition), by: admin)
         }
         let seconds = Double((SystemClock.now - start).milliseconds) / 1_000
-        printError("\(counted(hits, "hit")) in \(byteText(bytes)), after \(rounded(seconds, 2)) s")
+        printError(
+            "\(counted(hits, "hit")), scanned \(byteText(bytes)) in \(rounded(seconds, 2)) s")
         if hits == 0 { throw ExitCode(1) }
     }
 
-    /// Writes the hits as they come; returns how many there were, and in how many bytes.
+    /// Writes the hits as they arrive, and returns their number and the bytes scanned.
     private func search(_ partitions: [Int32], by admin: Admin) async throws -> (Int, Int64) {
         let (topic, query) = (topic, query)
         let writer = RecordWriter(format: format, keySeparator: "\t")
@@ -142,8 +145,8 @@ struct SearchCommand: AsyncParsableCommand {
                     hits += 1
                     if hit.isTruncated {
                         printError(
-                            "millrace: the record at offset \(hit.record.offset) of \(topic)-\(partition) is cut"
-                                + " short; `millrace consume` gives all of it")
+                            "millrace: the record at offset \(hit.record.offset) of \(topic)-\(partition) is"
+                                + " truncated; use `millrace consume` to read it in full")
                     }
                 }
                 try sink.flush()

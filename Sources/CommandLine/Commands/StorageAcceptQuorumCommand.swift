@@ -5,21 +5,22 @@ import Millrace
 import Quorum
 import Storage
 
-/// `millrace storage accept-quorum`: lets a node go on after metadata was lost for good.
+/// `millrace storage accept-quorum`: enables unsafe recovery of a node after permanent metadata loss.
 struct StorageAcceptQuorumCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "accept-quorum",
-        abstract: "Let a stopped node go on with the metadata that the controllers still have.",
+        abstract: "Allow a stopped node to rejoin after permanent metadata loss (unsafe recovery).",
         discussion: """
-            A broker stops when the controllers lack metadata that was committed: they were formatted \
-            anew, or restored from an old copy. If what they had is lost for good, run this for every \
-            broker and start it again. The broker's copy of the metadata is set aside, not deleted. When \
-            it starts it sets aside the logs of topics that the controllers don't know, too, and \
-            `millrace topic restore` brings those topics back.
+            On a broker: a broker shuts down if the controllers lack committed metadata, for example because they were \
+            reformatted or restored from an old backup. If that metadata is permanently lost, run this command on every \
+            broker and restart it. The broker's copy of the metadata is quarantined, not deleted. At startup, the broker \
+            also quarantines the logs of topics that the controllers do not know. Recover those topics with \
+            `millrace topic restore`.
 
-            A controller that has lost metadata, or whose disk was formatted anew, does not vote before it \
-            has followed a leader. If none can be elected because the other disks are lost for good, run \
-            this for the controller while it is stopped: it then votes for the best that is left.
+            On a controller: a controller that has lost metadata, or was reformatted, does not vote until it has \
+            replicated from a leader. If no leader can be elected because the other controllers' disks are permanently \
+            lost, stop the controller and run this command. It then votes for the most complete remaining log, and \
+            committed metadata may be lost.
             """)
 
     @OptionGroup var node: NodeOptions
@@ -35,7 +36,7 @@ struct StorageAcceptQuorumCommand: AsyncParsableCommand {
                 throw CommandFailure("\(error)")
             }
             print(
-                "Controller \(configuration.nodeID) votes by what is on its disk from its next start on"
+                "Unsafe recovery is enabled for controller \(configuration.nodeID) from its next start; committed metadata may be lost"
             )
             return
         }
@@ -51,9 +52,9 @@ struct StorageAcceptQuorumCommand: AsyncParsableCommand {
             print("Broker \(configuration.nodeID) has no copy of the metadata; nothing was changed")
             return
         }
-        for path in moved { print("Set aside: \(path)") }
+        for path in moved { print("Quarantined: \(path)") }
         print(
-            "Broker \(configuration.nodeID) follows whichever controllers it finds at its next start;"
-                + " `millrace topic restore` then brings back topics that they don't know")
+            "Broker \(configuration.nodeID) will accept the controllers' metadata at its next start;"
+                + " then run `millrace topic restore` to recover topics that are missing from it")
     }
 }

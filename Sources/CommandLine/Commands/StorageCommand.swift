@@ -3,10 +3,10 @@ import Configuration
 import Essentials
 import Storage
 
-/// `millrace storage`: prepares and shows a node's directories.
+/// `millrace storage`: formats, inspects and repairs a node's directories.
 struct StorageCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "storage", abstract: "Prepare and show the directories of a node.",
+        commandName: "storage", abstract: "Format, inspect and repair a node's data directories.",
         subcommands: [
             StorageFormatCommand.self, StorageInfoCommand.self, StorageRestoreCommand.self,
             StorageAcceptQuorumCommand.self, StorageRandomIDCommand.self,
@@ -14,12 +14,12 @@ struct StorageCommand: AsyncParsableCommand {
         ])
 }
 
-/// `millrace storage info`: shows to which cluster and node a node's directories belong.
+/// `millrace storage info`: shows the cluster and node that each directory belongs to.
 struct StorageInfoCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "info",
-        abstract: "Show the cluster, node and directory ids of a node's directories.")
+        abstract: "Show the cluster ID, node ID and directory ID of each data directory.")
 
     @OptionGroup var node: NodeOptions
 

@@ -2,13 +2,13 @@ import ArgumentParser
 import Glibc
 import Identity
 
-/// `millrace storage create-secret`: the file for `cluster.secret.file`.
+/// `millrace storage create-secret`: generates the file for `cluster.secret.file`.
 struct StorageCreateSecretCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create-secret",
-        abstract: "Write a random cluster secret to a new file that only its owner can read.")
+        abstract: "Generate a cluster secret file, readable only by its owner.")
 
-    @Argument(help: "The file to create; it must not exist.", completion: .file()) var file: String
+    @Argument(help: "The file to create. It must not exist.", completion: .file()) var file: String
 
     func run() throws {
         let digits = [UInt8].random(count: 32).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }
@@ -21,12 +21,12 @@ struct StorageCreateSecretCommand: ParsableCommand {
             defer { unlink(file) }
             throw failure()
         }
-        print("Created \(file); name it in cluster.secret.file on every node")
+        print("Created \(file); copy it to every node and set cluster.secret.file to its path")
     }
 
     private func failure() -> CommandFailure {
         let reason = String(cString: strerror(errno))
         return CommandFailure(
-            "can't create \(file): \(reason); name a new file in a writable directory")
+            "can't create \(file): \(reason); specify a new file in a writable directory")
     }
 }

@@ -6,81 +6,88 @@ import Quorum
 import Raft
 import Storage
 
-/// `millrace storage format`: prepares a node's directories for its first start.
+/// `millrace storage format`: formats a node's directories before its first start.
 struct StorageFormatCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "format",
-        abstract: "Prepare a node's directories, once, before its first start.",
+        abstract: "Format a node's data directories before its first start.",
         discussion: """
-            A controller also says how its quorum begins. --standalone: with itself as the only voter; \
-            others join later. --initial-controllers: with several voters, the same list on each of \
-            them; `storage random-id` makes their directory ids. --no-initial-controllers: it joins a \
-            quorum that runs, and `quorum add-voter` lets it vote. A broker takes none of them.
+            A controller requires exactly one of three options; a broker takes none of them.
+
+            --standalone bootstraps a new cluster with this controller as the only voter. More voters can be added later.
+
+            --initial-controllers bootstraps a new cluster with several voters. Pass the same list on each of them, and \
+            generate their directory IDs with `millrace storage random-id`.
+
+            --no-initial-controllers joins an existing quorum as an observer. Promote the controller with \
+            `millrace quorum add-voter`.
             """)
 
     @OptionGroup var node: NodeOptions
 
     @Option(
         help: ArgumentHelp(
-            "The cluster's id, the same for all its nodes, which `quorum status` shows; a new cluster"
-                + " gets a random one if it is left out.", valueName: "id"))
+            "The cluster ID, identical on all nodes and shown by `millrace quorum status`. For a new cluster,"
+                + " defaults to a random ID.", valueName: "id"))
     var clusterID: String?
 
-    @Flag(help: "This controller is the first voter of a new cluster, and the only one for now.")
+    @Flag(help: "Bootstrap a new cluster with this controller as the only voter.")
     var standalone = false
 
     @Option(
         help: ArgumentHelp(
-            "The first voters of a new cluster, commas between them; this controller is one.",
+            "Comma-separated initial voters of a new cluster, including this controller.",
             valueName: "id@host:port:directory-id,..."))
     var initialControllers: String?
 
-    @Flag(help: "This controller joins a cluster that runs, at first without a vote.")
+    @Flag(help: "Join an existing cluster as an observer.")
     var noInitialControllers = false
 
     @Option(
         help: ArgumentHelp(
-            "The id of the metadata log directory, from `storage random-id`; else a random one, or"
-                + " the one that --initial-controllers says.", valueName: "id"))
+            "The ID of the metadata log directory. Defaults to this node's entry in"
+                + " --initial-controllers, or a random ID.", valueName: "id"))
     var directoryID: String?
 
     @Option(
         help: ArgumentHelp(
-            "The metadata.version that a new cluster begins with; else the newest.",
+            "The initial metadata.version of a new cluster. Defaults to the latest.",
             valueName: "n"))
     var metadataVersion: Int32?
 
-    @Flag(help: "Leave directories that are already formatted as they are.")
+    @Flag(help: "Skip directories that are already formatted.")
     var ignoreFormatted = false
 
     func validate() throws {
         if let clusterID, !MetaProperties.isValidClusterID(clusterID) {
             throw ValidationError(
-                "--cluster-id takes 1 to 64 letters, digits, dots, dashes and underscores.")
+                "--cluster-id must be 1 to 64 letters, digits, dots, dashes or underscores.")
         }
         guard beginnings <= 1 else {
             throw ValidationError(
-                "Take one of --standalone, --initial-controllers and --no-initial-controllers.")
+                "Specify only one of --standalone, --initial-controllers and --no-initial-controllers."
+            )
         }
         if let initialControllers { _ = try FirstMetadata.parseVoters(initialControllers) }
         if let directoryID, (DirectoryID(directoryID) ?? .zero) == .zero {
             throw ValidationError(
-                "'\(directoryID)' is not a directory id; `millrace storage random-id` prints one.")
+                "'\(directoryID)' is not a directory ID; generate one with `millrace storage random-id`."
+            )
         }
         let levels = MetadataFeatures.supported
         if let metadataVersion, !levels.contains(metadataVersion) {
             throw ValidationError(
-                "--metadata-version takes \(levels.lowerBound) to \(levels.upperBound) in this"
+                "--metadata-version must be \(levels.lowerBound) to \(levels.upperBound) in this"
                     + " release.")
         }
         if noInitialControllers, metadataVersion != nil {
             throw ValidationError(
-                "A controller that joins a cluster takes its metadata.version; leave"
-                    + " --metadata-version out.")
+                "--metadata-version can't be used with --no-initial-controllers: a joining controller"
+                    + " uses the cluster's metadata.version.")
         }
     }
 
-    /// How many ways to begin a quorum were named.
+    /// The number of quorum bootstrap options that were given.
     private var beginnings: Int {
         (standalone ? 1 : 0) + (initialControllers == nil ? 0 : 1) + (noInitialControllers ? 1 : 0)
     }
@@ -105,7 +112,7 @@ struct StorageFormatCommand: AsyncParsableCommand {
             if let properties {
                 if isMetadata, let wanted = plan.directory, wanted != properties.directoryID {
                     throw CommandFailure(
-                        "\(directory) is formatted with directory id \(properties.directoryID), not"
+                        "\(directory) is formatted with directory ID \(properties.directoryID), not"
                             + " \(wanted); nothing was changed")
                 }
                 print("\(directory) was already formatted")
@@ -114,8 +121,7 @@ struct StorageFormatCommand: AsyncParsableCommand {
             let id = isMetadata ? plan.directory ?? .random() : .random()
             if isMetadata, configuration.role == .controller {
                 try refuseOldMetadata(in: directory)
-                // The metadata is written before the properties, because a directory with properties counts
-                // as formatted.
+                // Write the metadata first, because a directory with meta.properties counts as formatted.
                 try plan.first(configuration, id).write(to: directory)
             }
             try MetaProperties(
@@ -128,9 +134,9 @@ struct StorageFormatCommand: AsyncParsableCommand {
         if cluster.isNew { print("Format the other nodes with --cluster-id \(cluster.id)") }
     }
 
-    /// How the quorum of this controller begins.
+    /// How to bootstrap this controller's quorum.
     private struct Plan {
-        /// The id that the metadata log directory has to get; `nil` for any.
+        /// The required ID of the metadata log directory, or `nil` for any.
         var directory: DirectoryID?
         var first: (NodeConfiguration, DirectoryID) throws -> FirstMetadata
     }
@@ -140,9 +146,9 @@ struct StorageFormatCommand: AsyncParsableCommand {
         guard configuration.role == .controller else {
             guard beginnings == 0, directoryID == nil, metadataVersion == nil else {
                 throw ValidationError(
-                    "Node \(configuration.nodeID) is a broker, which never votes: leave"
+                    "Node \(configuration.nodeID) is a broker, so the controller options do not apply: remove"
                         + " --standalone, --initial-controllers, --no-initial-controllers,"
-                        + " --directory-id and --metadata-version out.")
+                        + " --directory-id and --metadata-version.")
             }
             return Plan(directory: nil) { _, _ in FirstMetadata() }
         }
@@ -161,25 +167,25 @@ struct StorageFormatCommand: AsyncParsableCommand {
         if noInitialControllers { return Plan(directory: directory) { _, _ in FirstMetadata() } }
         guard let initialControllers else {
             throw ValidationError(
-                "Say how the quorum of controller \(configuration.nodeID) begins: --standalone for"
-                    + " the first controller of a new cluster, --initial-controllers for several at"
-                    + " once, --no-initial-controllers for one that joins a cluster that runs.")
+                "Specify how controller \(configuration.nodeID) joins the quorum: --standalone for"
+                    + " the first controller of a new cluster, --initial-controllers for a new cluster with"
+                    + " several, or --no-initial-controllers to join an existing cluster.")
         }
         let voters = try FirstMetadata.parseVoters(initialControllers)
         guard let own = voters.voters.first(where: { $0.id == configuration.nodeID }) else {
             throw ValidationError(
                 "--initial-controllers does not list this controller, node \(configuration.nodeID);"
-                    + " one that joins later is formatted with --no-initial-controllers.")
+                    + " to join an existing cluster, use --no-initial-controllers.")
         }
         guard own.port == configuration.advertisedListener.port else {
             throw ValidationError(
-                "--initial-controllers sends others to \(own.host):\(own.port), but controller"
-                    + " \(own.id) is at \(configuration.advertisedListener); make them the same.")
+                "--initial-controllers lists \(own.host):\(own.port), but controller"
+                    + " \(own.id) advertises \(configuration.advertisedListener); they must match.")
         }
         guard directory == nil || directory == own.directory else {
             throw ValidationError(
-                "--directory-id is not the one that --initial-controllers has for node \(own.id);"
-                    + " leave it out.")
+                "--directory-id differs from the entry for node \(own.id) in --initial-controllers;"
+                    + " remove --directory-id.")
         }
         return Plan(directory: own.directory) { _, _ in
             FirstMetadata(voters: voters, level: level)
@@ -195,26 +201,25 @@ struct StorageFormatCommand: AsyncParsableCommand {
             guard ignoreFormatted else {
                 throw CommandFailure(
                     "\(directory) is already formatted for node \(properties.nodeID) of cluster "
-                        + "\(properties.clusterID); nothing was changed (--ignore-formatted leaves "
-                        + "such directories as they are)")
+                        + "\(properties.clusterID); nothing was changed (use --ignore-formatted to skip "
+                        + "formatted directories)")
             }
             let checked = try MetaProperties.check(
                 directory, nodeID: configuration.nodeID, clusterID: id)
             id = checked.clusterID
         }
         if let id { return (id, false) }
-        // A cluster that exists already has an id, so a random one would be wrong.
+        // A node that joins an existing cluster must not get a random cluster ID.
         guard configuration.role == .controller, !noInitialControllers else {
             throw ValidationError(
-                "A \(configuration.role.rawValue) that joins a cluster needs its id: --cluster-id,"
-                    + " which `millrace quorum status` shows, and `millrace storage format` said"
-                    + " when it made the first controller.")
+                "A \(configuration.role.rawValue) that joins a cluster requires --cluster-id."
+                    + " `millrace quorum status` shows the ID, and `millrace storage format` printed it"
+                    + " for the first controller.")
         }
         return (UniqueID.random().description, true)
     }
 
-    /// Metadata in a directory that is not formatted may belong to another node, so nothing is written over
-    /// it.
+    /// Throws if an unformatted directory contains metadata, which may belong to another node.
     private func refuseOldMetadata(in directory: String) throws {
         let folder = directory + "/" + LogDirectory.metadataFolder
         let fileSystem: any FileSystem = .local
@@ -222,18 +227,18 @@ struct StorageFormatCommand: AsyncParsableCommand {
         let others = try fileSystem.contents(of: folder).filter { !SnapshotFile.isBootstrap($0) }
         guard others.isEmpty else {
             throw CommandFailure(
-                "\(folder) holds metadata (\(others.sorted().prefix(3).joined(separator: ", "))), but "
+                "\(folder) contains metadata (\(others.sorted().prefix(3).joined(separator: ", "))), but "
                     + "\(directory) has no \(MetaProperties.fileName); restore that file, or move "
-                    + "the folder away")
+                    + "the metadata directory elsewhere")
         }
     }
 }
 
-/// `millrace storage random-id`: an id for a cluster or a directory.
+/// `millrace storage random-id`: generates a cluster ID or directory ID.
 struct StorageRandomIDCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "random-id",
-        abstract: "Print a random id, for a cluster or for a controller's directory.")
+        abstract: "Generate a random cluster ID or directory ID.")
 
     func run() {
         print(UniqueID.random())

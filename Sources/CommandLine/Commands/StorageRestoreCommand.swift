@@ -7,25 +7,25 @@ import Millrace
 import Quorum
 import Storage
 
-/// `millrace storage restore`: writes a lost `meta.properties` again.
+/// `millrace storage restore`: recreates a missing or corrupt `meta.properties`.
 struct StorageRestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Write a lost or damaged meta.properties again, beside the logs that are there.",
+        abstract: "Recreate a missing or corrupt meta.properties file, keeping the logs.",
         discussion: """
-            The ids come from the cluster, which remembers them. Without a cluster that answers, give \
-            --cluster-id and --directory-id. Nothing else is touched. A directory that is empty has lost \
-            its logs too: format it as a new one.
+            The IDs are read from the cluster metadata. If the cluster is unreachable, pass --cluster-id and \
+            --directory-id. No other file is modified. If the directory is empty, its logs are lost too: use \
+            `millrace storage format` instead.
             """)
 
     @OptionGroup var node: NodeOptions
 
-    @Option(help: ArgumentHelp("The cluster's id, if it can't be asked.", valueName: "id"))
+    @Option(help: ArgumentHelp("The cluster ID, if the cluster is unreachable.", valueName: "id"))
     var clusterID: String?
 
     @Option(
         help: ArgumentHelp(
-            "The id that the directory had, if the cluster can't be asked, or several lost theirs.",
+            "The directory's original ID, if the cluster is unreachable or several directories are affected.",
             valueName: "id"))
     var directoryID: String?
 
@@ -33,10 +33,10 @@ struct StorageRestoreCommand: AsyncParsableCommand {
 
     func validate() throws {
         if let clusterID, !MetaProperties.isValidClusterID(clusterID) {
-            throw ValidationError("'\(clusterID)' is not a cluster's id.")
+            throw ValidationError("'\(clusterID)' is not a valid cluster ID.")
         }
         if let directoryID, (DirectoryID(directoryID) ?? .zero) == .zero {
-            throw ValidationError("'\(directoryID)' is not a directory's id.")
+            throw ValidationError("'\(directoryID)' is not a valid directory ID.")
         }
     }
 
@@ -45,33 +45,34 @@ struct StorageRestoreCommand: AsyncParsableCommand {
         let (lost, known) = try survey(configuration)
         guard let directory = lost.first else {
             return print(
-                "Nothing is lost: every directory with logs has its \(MetaProperties.fileName).")
+                "Nothing to restore: every directory with logs has a valid \(MetaProperties.fileName)."
+            )
         }
         guard lost.count == 1 else {
             throw CommandFailure(
-                "\(lost.joined(separator: ", ")) have all lost their \(MetaProperties.fileName), and only you may know which had which "
-                    + "id; restore one after the other, with --set log.dirs=DIRECTORY --directory-id ID"
+                "\(lost.joined(separator: ", ")) have all lost their \(MetaProperties.fileName), so their IDs can't be matched "
+                    + "automatically; restore them one at a time, with --set log.dirs=DIRECTORY --directory-id ID"
             )
         }
         let isVoter = configuration.role == .controller
         if isVoter, access("\(directory)/\(QuorumNode.stateFileName)", F_OK) != 0 {
             throw CommandFailure(
-                "\(directory) has also lost its \(QuorumNode.stateFileName), and with it for whom it voted; replace this "
+                "\(directory) has also lost its \(QuorumNode.stateFileName), which records its vote; replace this "
                     + "controller: `millrace quorum remove-voter \(configuration.nodeID)`, move the "
                     + "directory away, and format it with --no-initial-controllers")
         }
         let (cluster, id) = try await identity(configuration, known)
         let file = directory + "/" + MetaProperties.fileName
-        // The damaged file is kept, because a person may still learn something from it.
+        // Keep the corrupt file for later inspection.
         if access(file, F_OK) == 0 { rename(file, file + ".damaged") }
         try MetaProperties(clusterID: cluster, nodeID: configuration.nodeID, directoryID: id)
             .write(to: directory)
         print(
-            "\(directory) belongs to node \(configuration.nodeID) of cluster \(cluster) again, as "
+            "Restored \(directory) for node \(configuration.nodeID) of cluster \(cluster), "
                 + "directory \(id)")
     }
 
-    /// The directories with logs that don't say whose they are, and what the others say.
+    /// Returns the directories whose `meta.properties` is missing or corrupt, and the properties of the others.
     private func survey(
         _ configuration: NodeConfiguration
     ) throws -> (lost: [String], known: [MetaProperties]) {
@@ -102,8 +103,8 @@ struct StorageRestoreCommand: AsyncParsableCommand {
             let (cluster, controllers) = try await quorum(admin)
             if let expected = clusterID ?? known.first?.clusterID, expected != cluster {
                 throw CommandFailure(
-                    "the cluster that answers is \(cluster), not \(expected); name a node of the right "
-                        + "one with --bootstrap")
+                    "connected to cluster \(cluster), but expected \(expected); specify a node of that "
+                        + "cluster with --bootstrap")
             }
             if let given { return (cluster, given) }
             let remembered =
@@ -114,15 +115,15 @@ struct StorageRestoreCommand: AsyncParsableCommand {
                 .subtracting(known.map(\.directoryID))
             guard let found = missing.first, missing.count == 1 else {
                 throw CommandFailure(
-                    "the cluster remembers \(missing.count) directories of node \(id) that could be this "
-                        + "one (\(missing.map(\.description).sorted().joined(separator: ", "))); say "
-                        + "which with --directory-id")
+                    "the cluster metadata has \(missing.count) candidate directory IDs for node \(id) "
+                        + "(\(missing.map(\.description).sorted().joined(separator: ", "))); specify "
+                        + "one with --directory-id")
             }
             return (cluster, found)
         }
     }
 
-    /// The cluster's id, and the metadata log directories of its controllers.
+    /// Returns the cluster ID and the metadata directory ID of each controller.
     private func quorum(
         _ admin: Admin
     ) async throws -> (cluster: String, controllers: [(id: Int32, directory: String?)]) {
@@ -134,12 +135,12 @@ struct StorageRestoreCommand: AsyncParsableCommand {
             let all = quorum.voters + quorum.observers
             return (quorum.clusterID, all.map { ($0.id, $0.directoryID) })
         case .leaderless(let survey):
-            // This controller may be the voter that the quorum lacks.
+            // The quorum may be leaderless because this very controller is down.
             return (survey.best?.clusterID ?? "", survey.voters.map { ($0.id, $0.directoryID) })
         }
     }
 
-    /// The ids of all log directories that a broker had when it last registered.
+    /// Returns the IDs of the log directories in a broker's latest registration.
     private func registeredDirectories(of id: Int32, _ admin: Admin) async throws -> [String] {
         struct Registration: Decodable {
             var logDirectoryIds: [String]

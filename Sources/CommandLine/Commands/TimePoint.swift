@@ -2,14 +2,14 @@ import ArgumentParser
 import Essentials
 import Glibc
 
-/// A time as a user gives it: `2026-12-19T18:30:00Z`, or how long ago, such as `-1h30m`.
+/// A time argument: an RFC 3339 timestamp, or a time relative to now such as `-1h30m`.
 enum TimePoint: ExpressibleByArgument, Equatable {
-    /// In milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     case at(Int64)
     case ago(Duration)
 
     static let help =
-        "a time such as 2026-12-19T18:30:00Z, or how long ago, such as -90s, -1h30m or -7d"
+        "a timestamp such as 2026-12-19T18:30:00Z, or a relative time such as -90s, -1h30m or -7d"
 
     init?(argument: String) {
         if argument.hasPrefix("-") {
@@ -21,7 +21,7 @@ enum TimePoint: ExpressibleByArgument, Equatable {
         }
     }
 
-    /// In milliseconds since 1970.
+    /// The time in milliseconds since the Unix epoch.
     var milliseconds: Int64 {
         switch self {
         case .at(let time): time
@@ -29,7 +29,7 @@ enum TimePoint: ExpressibleByArgument, Equatable {
         }
     }
 
-    /// How long ago it is; zero for a time to come.
+    /// The time elapsed since then, or zero for a future time.
     var age: Duration {
         .milliseconds(max(0, SystemClock.unixMilliseconds - milliseconds))
     }
@@ -48,14 +48,14 @@ enum TimePoint: ExpressibleByArgument, Equatable {
             else { return nil }
             rest = rest.dropFirst(unit.name.count)
             let (part, isTooLong) = count.multipliedReportingOverflow(by: unit.milliseconds)
-            // Nothing that is kept is older than this many milliseconds, about 1,400 years.
+            // 2^45 milliseconds, about 1,100 years, exceeds the age of any record.
             guard !isTooLong, part < 1 << 45, total < 1 << 45 else { return nil }
             total += part
         }
         return total > 0 ? .milliseconds(total) : nil
     }
 
-    /// RFC 3339, with a zone: without one nobody knows which time is meant.
+    /// Parses an RFC 3339 timestamp, which must have a time zone to be unambiguous.
     private static func timestamp(_ text: String) -> Int64? {
         let form =
             /(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d+))?(?:Z|([+-])(\d\d):(\d\d))/
@@ -70,7 +70,7 @@ enum TimePoint: ExpressibleByArgument, Equatable {
         parts.tm_min = fields[4]
         parts.tm_sec = fields[5]
         var seconds = Int64(timegm(&parts))
-        // The system makes 3 March of 31 February, and so on.
+        // `timegm` normalizes invalid dates such as 31 February, so reject any field that it changed.
         guard parts.tm_mon == fields[1] - 1, parts.tm_mday == fields[2], parts.tm_hour == fields[3],
             parts.tm_min == fields[4]
         else { return nil }

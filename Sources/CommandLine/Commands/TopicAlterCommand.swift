@@ -1,33 +1,33 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace topic alter`: other configs, or more partitions.
+/// `millrace topic alter`: changes a topic's configs or adds partitions.
 struct TopicAlterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "alter",
-        abstract: "Change a topic's configs, or add partitions, while it is in use.",
+        abstract: "Change a topic's configs, or add partitions.",
         discussion: """
-            Either all configs are changed or none. Producers and consumer groups notice new partitions by \
-            themselves. Records with a key may go to another partition from then on, so that the order of a \
-            key's records holds only before and after the change.
+            Config changes are applied atomically. Producers and consumer groups discover new partitions \
+            automatically. Adding partitions changes the mapping of keys to partitions, so records with the same key are \
+            not ordered across the change.
             """)
 
-    @Argument(help: "The topic's name.")
+    @Argument(help: "The topic name.")
     var topic: String
 
-    // The second names are those of `millrace config alter`.
+    // The aliases match `millrace config alter`.
     @Option(
         name: [.long, .customLong("set")], parsing: .singleValue,
         help: ArgumentHelp(
-            "A new value, such as min.insync.replicas=2; repeatable.", valueName: "key=value"))
+            "Set a config, such as min.insync.replicas=2 (repeatable).", valueName: "key=value"))
     var config: [String] = []
 
     @Option(
         name: [.long, .customLong("delete")], parsing: .singleValue,
-        help: ArgumentHelp("Back to the default; repeatable.", valueName: "key"))
+        help: ArgumentHelp("Reset a config to its default (repeatable).", valueName: "key"))
     var deleteConfig: [String] = []
 
-    @Option(help: "How many partitions the topic is to have; never fewer than it has.")
+    @Option(help: "The new total number of partitions. It can only be increased.")
     var partitions: Int32?
 
     @OptionGroup var trial: DryRunOptions
@@ -44,12 +44,12 @@ struct TopicAlterCommand: AsyncParsableCommand {
             }
             guard changes.isEmpty else {
                 throw ValidationError(
-                    "Change --partitions and configs one after the other, with two commands."
+                    "--partitions can't be combined with config changes; run two separate commands."
                 )
             }
         } else if changes.isEmpty {
             throw ValidationError(
-                "Say what to change: --config, --delete-config or --partitions.")
+                "Specify --config, --delete-config or --partitions.")
         }
     }
 
@@ -84,8 +84,8 @@ struct TopicAlterCommand: AsyncParsableCommand {
         }
         let text =
             isTrial
-            ? "Topic \(name) would have \(count) partitions, \(created) of them new"
-            : "Topic \(name) has \(count) partitions, \(created) of them new"
+            ? "Topic \(name) would have \(count) partitions (\(created) added)"
+            : "Topic \(name) now has \(count) partitions (\(created) added)"
         printResult(
             output.output,
             json: .object([

@@ -2,7 +2,7 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace topic`: create, list, describe, alter and delete topics.
+/// `millrace topic`: manages topics.
 struct TopicCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "topic", abstract: "Create, list, describe, alter and delete topics.",
@@ -18,26 +18,27 @@ struct TopicCreateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Create a topic.")
 
-    @Argument(help: "The topic's name.")
+    @Argument(help: "The topic name.")
     var topic: String
 
-    @Option(help: "How many partitions; else the cluster's num.partitions, which is 1 unless set.")
+    @Option(help: "Number of partitions. Defaults to the cluster's num.partitions (1 unless set).")
     var partitions: Int32?
 
     @Option(
         help: """
-            How many replicas each partition has; else the cluster's default.replication.factor, which is 3 \
-            unless set, or the number of brokers if there are fewer.
+            Number of replicas per partition. Defaults to the cluster's default.replication.factor (unless set, 3 or \
+            the number of brokers, whichever is lower).
             """)
     var replicationFactor: Int32?
 
     @Option(
         name: .long, parsing: .singleValue,
         help: ArgumentHelp(
-            "A topic config, such as min.insync.replicas=2; repeatable.", valueName: "key=value"))
+            "Set a topic config, such as min.insync.replicas=2 (repeatable).",
+            valueName: "key=value"))
     var config: [String] = []
 
-    @Flag(help: "Succeed without a change if the topic exists already.")
+    @Flag(help: "Do not fail if the topic already exists.")
     var ifNotExists = false
 
     @OptionGroup var client: ClientOptions
@@ -80,7 +81,7 @@ struct TopicCreateCommand: AsyncParsableCommand {
                 text: [
                     (isNew
                         ? "Created topic \(created.name)"
-                        : "Topic \(created.name) is there already")
+                        : "Topic \(created.name) already exists")
                         + ": \(counted(created.partitions.count, "partition")),"
                         + " replication factor \(factor), id \(created.id)"
                 ])
@@ -101,15 +102,15 @@ struct TopicCreateCommand: AsyncParsableCommand {
 
 struct TopicListCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List all topics, or partitions that lack something.")
+        commandName: "list", abstract: "List topics, or under-replicated or offline partitions.")
 
-    @Flag(help: "Only partitions with a replica that is not in sync.")
+    @Flag(help: "List partitions with an out-of-sync replica.")
     var underReplicated = false
 
-    @Flag(help: "Only partitions that refuse acks=all writes, as too few replicas are in sync.")
+    @Flag(help: "List partitions below min.insync.replicas, which reject acks=all writes.")
     var underMinIsr = false
 
-    @Flag(help: "Only partitions without a leader.")
+    @Flag(help: "List partitions without a leader.")
     var offline = false
 
     @OptionGroup var client: ClientOptions
@@ -117,7 +118,8 @@ struct TopicListCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard [underReplicated, underMinIsr, offline].count(where: { $0 }) <= 1 else {
-            throw ValidationError("Give one of --under-replicated, --under-min-isr and --offline.")
+            throw ValidationError(
+                "Specify only one of --under-replicated, --under-min-isr and --offline.")
         }
     }
 
@@ -170,7 +172,7 @@ extension TopicListCommand {
         }
         printResult(
             output.output, json: .object([("partitions", .array(json))]),
-            text: table.lines(orNo: "such partitions"))
+            text: table.lines(orNo: "matching partitions"))
     }
 }
 
@@ -178,10 +180,10 @@ struct TopicDescribeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "describe", abstract: "Show a topic's partitions, leaders and replicas.")
 
-    @Argument(help: "The topic's name.")
+    @Argument(help: "The topic name.")
     var topic: String
 
-    @Flag(help: "Show instead what each replica takes on its broker's disk.")
+    @Flag(help: "Show the disk usage of each replica instead.")
     var size = false
 
     @OptionGroup var client: ClientOptions
@@ -193,7 +195,7 @@ struct TopicDescribeCommand: AsyncParsableCommand {
         let (topic, transactions) = try await client.withClient { client in
             let admin = Admin(client: client)
             let topic = try await admin.describeTopic(name)
-            // The topic is shown also while coordinators are away.
+            // Describe the topic even if the transaction coordinators are unavailable.
             let open = try? await admin.listTransactions(
                 openOnly: true, timeout: .milliseconds(500))
             return (topic, (open ?? []).filter { $0.partitions.contains { $0.topic == name } })
@@ -210,7 +212,7 @@ struct TopicDescribeCommand: AsyncParsableCommand {
         let pinned = topic.partitions.filter(\.isPinned).map(\.partition)
         if !pinned.isEmpty {
             notes.append(
-                "Pinned partitions: \(idList(pinned)). The balancer leaves them alone until `millrace"
+                "Pinned partitions: \(idList(pinned)). The balancer will not move them until you run `millrace"
                     + " partition reassign \(name) --release`.")
         }
         printResult(
@@ -222,7 +224,7 @@ struct TopicDescribeCommand: AsyncParsableCommand {
             ]),
             text: ["Topic \(topic.name), id \(topic.id)"] + table.lines + notes
                 + topic.partitions.filter { !$0.targetReplicas.isEmpty }.map {
-                    "Partition \($0.partition) is on its way to brokers \(idList($0.targetReplicas)):"
+                    "Partition \($0.partition) is being reassigned to brokers \(idList($0.targetReplicas)):"
                         + " see `millrace partition reassign --status`."
                 }
                 + topic.partitions.compactMap {
@@ -301,9 +303,9 @@ struct TopicDescribeCommand: AsyncParsableCommand {
 
 struct TopicDeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Delete a topic with all its records.")
+        commandName: "delete", abstract: "Delete a topic and all its records.")
 
-    @Argument(help: "The topic's name.")
+    @Argument(help: "The topic name.")
     var topic: String
 
     @OptionGroup var client: ClientOptions

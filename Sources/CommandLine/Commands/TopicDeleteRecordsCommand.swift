@@ -4,17 +4,17 @@ import Millrace
 struct TopicDeleteRecordsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete-records",
-        abstract: "Delete the oldest records of a partition from all its replicas.")
+        abstract: "Delete a partition's records before an offset, on all replicas.")
 
-    @Argument(help: "The topic's name.")
+    @Argument(help: "The topic name.")
     var topic: String
 
-    @Option(help: "The partition.")
+    @Option(help: "The partition number.")
     var partition: Int32
 
     @Option(
         parsing: .unconditional,
-        help: "The first offset that stays; -1 deletes all that is committed.")
+        help: "The new log start offset. Use -1 to delete up to the high watermark.")
     var beforeOffset: Int64
 
     @OptionGroup var client: ClientOptions
@@ -23,7 +23,7 @@ struct TopicDeleteRecordsCommand: AsyncParsableCommand {
     func validate() throws {
         guard partition >= 0 else { throw ValidationError("--partition must be at least 0.") }
         guard beforeOffset >= -1 else {
-            throw ValidationError("--before-offset takes an offset, or -1 for all.")
+            throw ValidationError("--before-offset must be an offset, or -1 for all records.")
         }
     }
 
@@ -38,6 +38,6 @@ struct TopicDeleteRecordsCommand: AsyncParsableCommand {
                 ("topic", .string(topic)), ("partition", JSONValue(partition)),
                 ("logStartOffset", JSONValue(start)),
             ]),
-            text: ["Partition \(topic)-\(partition) starts at offset \(start) now"])
+            text: ["Partition \(topic)-\(partition) now starts at offset \(start)"])
     }
 }

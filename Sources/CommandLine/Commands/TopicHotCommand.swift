@@ -1,40 +1,40 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace topic hot`: what clients write and read most.
+/// `millrace topic hot`: shows the topics, partitions and keys with the most traffic.
 struct TopicHotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hot", abstract: "Show the busiest topics, partitions and keys.",
         discussion: """
-            Topics and partitions are ranked by what clients wrote and read in about the last minute, as the \
-            brokers measure it. For the keys the newest records of the busiest partitions are read: a key that has \
-            a large share of them keeps its partition busy, wherever that is.
+            Topics and partitions are ranked by their produce and fetch throughput over about the last minute. Keys are \
+            sampled from the latest records of the busiest partitions. A key with a large share keeps its partition \
+            busy on any broker, so reassignment does not help.
 
               millrace topic hot
               millrace topic hot orders --records 20000
             """)
 
-    @Argument(help: "Only these topics; all unless given.")
+    @Argument(help: "The topics to include. Defaults to all.")
     var topics: [String] = []
 
-    @Option(help: "How many topics, partitions and keys to show of each.")
+    @Option(help: "Maximum number of rows in each table.")
     var limit = 10
 
-    @Option(help: "How many records to read for the keys; 0 for none.")
+    @Option(help: "Number of records to sample for keys. Use 0 to skip sampling.")
     var records = 6_000
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
-    /// So many of the busiest partitions are read for their keys.
+    /// The number of busiest partitions whose keys are sampled.
     private static let readPartitions = 3
 
     func validate() throws {
         guard limit >= 1, limit <= 10_000 else {
-            throw ValidationError("--limit must be from 1 to 10000.")
+            throw ValidationError("--limit must be between 1 and 10000.")
         }
         guard records >= 0, records <= 1_000_000 else {
-            throw ValidationError("--records must be from 0 to 1000000.")
+            throw ValidationError("--records must be between 0 and 1000000.")
         }
     }
 
@@ -54,10 +54,10 @@ struct TopicHotCommand: AsyncParsableCommand {
         var lines: [String] = []
         if !hot.isMeasured {
             lines = [
-                "The active controller is new, and has yet to hear the brokers' load; try again in a moment."
+                "The active controller has not received load reports from the brokers yet; try again shortly."
             ]
         } else if hot.partitions.isEmpty {
-            lines = ["Clients have written and read nothing in the last minutes."]
+            lines = ["No client traffic in the last few minutes."]
         } else {
             lines += hot.topicTable(limit) + [""] + hot.partitionTable(limit)
             if let keys { lines += [""] + keys.lines(limit) }
@@ -73,7 +73,7 @@ struct TopicHotCommand: AsyncParsableCommand {
     }
 }
 
-/// Topics and partitions that are in use, the busiest first.
+/// The topics and partitions that have traffic, busiest first.
 struct HotTopics {
     struct Topic {
         var name: String
@@ -86,7 +86,7 @@ struct HotTopics {
     let topics: [Topic]
     /// Whether any broker has reported its load to the active controller.
     let isMeasured: Bool
-    /// What clients write to and read from the whole cluster.
+    /// The cluster's total produce and fetch throughput, in bytes per second.
     private let traffic: Double
 
     init(_ load: ClusterLoadDescription, _ partitions: [PartitionLoadDescription]) {
@@ -159,6 +159,6 @@ extension HotTopics.Topic {
 }
 
 extension PartitionLoadDescription {
-    /// Bytes a second, both ways.
+    /// The produce and fetch throughput, in bytes per second.
     fileprivate var traffic: Double { Double(bytesIn) + Double(bytesOut) }
 }

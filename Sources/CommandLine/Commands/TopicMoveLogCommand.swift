@@ -1,35 +1,35 @@
 import ArgumentParser
 import Millrace
 
-/// `millrace topic move-log`: a replica goes to another log directory of its broker.
+/// `millrace topic move-log`: moves a replica between the log directories of a broker.
 struct TopicMoveLogCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "move-log",
-        abstract: "Move a replica to another log directory of its broker, while it is in use.")
+        abstract: "Move a replica to another log directory on the same broker, without downtime.")
 
-    @Argument(help: "The topic's name.")
+    @Argument(help: "The topic name.")
     var topic: String
 
-    @Option(help: "The partition.")
+    @Option(help: "The partition number.")
     var partition: Int32
 
-    @Option(help: "The broker whose replica moves.")
+    @Option(help: "The node ID of the broker that hosts the replica.")
     var broker: Int32
 
     @Option(
         help: ArgumentHelp(
-            "One of the broker's log.dirs, spelled as there. The replica's present directory cancels a move.",
+            "The target directory, exactly as in the broker's log.dirs. Specify the current directory to cancel a move.",
             valueName: "directory"))
     var to: String
 
     @Option(
         name: [.long, .customLong("bytes-per-second")],
         help: ArgumentHelp(
-            "The most to copy a second, such as 50MB; else as much as the disks allow.",
+            "Maximum copy rate in bytes per second, such as 50MB. Unlimited by default.",
             valueName: "bytes"))
     var throttle: ByteCount?
 
-    @Flag(help: "Begin, and don't wait for the end.")
+    @Flag(help: "Start the move and exit without waiting for it to complete.")
     var noWait = false
 
     @OptionGroup var client: ClientOptions
@@ -48,7 +48,7 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
             )
             return noWait ? false : try await wait(admin)
         }
-        let done = isThere ? "is in" : "moves to"
+        let done = isThere ? "is in" : "is moving to"
         printResult(
             output.output,
             json: .object([
@@ -59,7 +59,7 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
             text: ["The replica of \(topic)-\(partition) on broker \(broker) \(done) \(to)"])
     }
 
-    /// Returns once the replica is in its new directory; `false` if another command ended the move.
+    /// Waits for the move to end, and returns `false` if another command cancelled or redirected it.
     private func wait(_ admin: Admin) async throws -> Bool {
         var last = ""
         while true {
@@ -75,7 +75,7 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
                 if line != last, output.output == .text { print(line) }
                 last = line
             } else if let replica = logs.first(where: { $0.move == nil }) {
-                // While the copy takes the place of the log, neither directory lists the replica.
+                // Neither directory lists the replica while the copy replaces the original log.
                 return replica.directory == to
             }
             try await Task.sleep(for: .milliseconds(500))
@@ -83,11 +83,11 @@ struct TopicMoveLogCommand: AsyncParsableCommand {
     }
 
     static func describe(_ move: ReplicaLogMove) -> String {
-        if let error = move.error { return "not moved: \(error)" }
-        guard move.totalBytes > 0 else { return "waits to be moved here" }
+        if let error = move.error { return "move failed: \(error)" }
+        guard move.totalBytes > 0 else { return "move pending" }
         let share = Double(move.copiedBytes) / Double(move.totalBytes)
         return
-            "moving here, \(byteText(move.copiedBytes)) of \(byteText(move.totalBytes)), \(percentText(share))"
+            "moving, \(byteText(move.copiedBytes)) of \(byteText(move.totalBytes)), \(percentText(share))"
     }
 
     static func json(_ log: ReplicaLogDescription) -> JSONValue? {

@@ -2,36 +2,39 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace topic restore`: topics whose logs brokers have set aside are made again.
+/// `millrace topic restore`: recreates topics from the stray logs that brokers have quarantined.
 struct TopicRestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Bring back topics that the metadata have lost, from the logs on the brokers.",
+        abstract:
+            "Restore topics that are missing from the metadata, from the brokers' stray logs.",
         discussion: """
-            Without a name and without --all it only shows what brokers have set aside. A restored \
-            topic has its id and all records that the best log of each partition has. Its configs are lost: \
-            it keeps records for ever until you set retention.ms or others. Internal topics are compacted \
-            as before. Start every broker first: one that is away may have the newest records.
+            A stray log is a partition directory that a broker has quarantined because it does not match the cluster \
+            metadata. Without a topic or --all, the command only lists stray logs.
+
+            A restored topic keeps its ID and the records of the most complete log of each partition. Its configs are \
+            lost: retention is unlimited until you set retention.ms or another limit. Internal topics stay compacted. \
+            Start all brokers first, because an offline broker may have the latest records.
             """)
 
-    @Argument(help: "The topic to restore; with --topic-id any name will do.")
+    @Argument(help: "The topic to restore. Ignored for selection if --topic-id is given.")
     var topic: String?
 
-    @Flag(help: "Restore every topic that can be.")
+    @Flag(help: "Restore all restorable topics.")
     var all = false
 
-    @Option(help: "The topic's id, where several had the same name.")
+    @Option(help: "The topic ID, if several lost topics have the same name.")
     var topicID: String?
 
     @Option(
         name: .customLong("as"),
         help: ArgumentHelp(
-            "Another name for the topic, where the old one is taken by now.", valueName: "name"))
+            "Restore under this name, if the original name is now in use.", valueName: "name"))
     var newName: String?
 
     @OptionGroup var trial: DryRunOptions
 
-    @Flag(help: "Go on although registered brokers don't answer, and may have newer records.")
+    @Flag(help: "Proceed even if registered brokers are unreachable and may have newer records.")
     var ignoreMissingBrokers = false
 
     @OptionGroup var client: ClientOptions
@@ -39,10 +42,10 @@ struct TopicRestoreCommand: AsyncParsableCommand {
 
     func validate() throws {
         if all, topic != nil || topicID != nil || newName != nil {
-            throw ValidationError("--all takes no topic, no --topic-id and no --as.")
+            throw ValidationError("--all can't be used with a topic, --topic-id or --as.")
         }
         if newName != nil, topic == nil, topicID == nil {
-            throw ValidationError("--as needs the topic that gets the name.")
+            throw ValidationError("--as requires a topic or --topic-id.")
         }
     }
 
@@ -61,7 +64,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             if !lost.silentBrokers.isEmpty, !ignoreMissingBrokers {
                 let brokers = lost.silentBrokers.map(String.init).joined(separator: ", ")
                 throw CommandFailure(
-                    "broker \(brokers) does not answer, and may have newer records; start it, or add"
+                    "broker \(brokers) is unreachable and may have newer records; start it, or add"
                         + " --ignore-missing-brokers. Nothing was changed")
             }
             var results: [JSONValue] = []
@@ -81,10 +84,9 @@ struct TopicRestoreCommand: AsyncParsableCommand {
         }
     }
 
-    /// Puts logs that were set aside in place of lost ones, for a topic that exists and has partitions
-    /// without a leader.
+    /// Recovers the leaderless partitions of an existing topic from stray logs.
     ///
-    /// - Returns: what was done; `nil` if there is no such topic, or no such log.
+    /// - Returns: The output, or `nil` if the topic does not exist or has no suitable stray log.
     private func useStrays(
         of topic: String, _ lost: LostLogs, _ admin: Admin
     ) async throws -> (json: JSONValue, text: [String])? {
@@ -109,7 +111,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             .array(used.map(\.json)),
             used.map { log in
                 (trial.dryRun ? "Would use" : "Using") + " \(log.directory)/\(log.name) on broker"
-                    + " \(log.broker) for \(topic)-\(log.partition), which nobody else has"
+                    + " \(log.broker) for \(topic)-\(log.partition), which has no other available log"
             }
         )
     }
@@ -121,12 +123,13 @@ struct TopicRestoreCommand: AsyncParsableCommand {
         }
         guard found.count < 2 else {
             let ids = found.map(\.id).joined(separator: ", ")
-            throw CommandFailure("several topics had that name; choose one with --topic-id: \(ids)")
+            throw CommandFailure(
+                "several lost topics have that name; choose one with --topic-id: \(ids)")
         }
         guard let found = found.first else {
             throw CommandFailure(
-                "no broker has logs of a lost topic '\(topicID ?? topic ?? "")'; `millrace topic"
-                    + " restore` without a name shows what there is")
+                "no broker has stray logs of a lost topic '\(topicID ?? topic ?? "")'; run `millrace topic"
+                    + " restore` without arguments to list them")
         }
         return [found]
     }
@@ -141,7 +144,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             table.add(
                 topic.name, topic.id, "\(Set(topic.copies.map(\.partition)).count)",
                 "\(topic.copies.count)", byteText(strays.reduce(0) { $0 + $1.size }),
-                "can be restored")
+                "restorable")
         }
         let rest = Dictionary(
             grouping: lost.strays.filter { !restorable.contains($0.topicID ?? "") },
@@ -152,27 +155,27 @@ struct TopicRestoreCommand: AsyncParsableCommand {
                 "\(Set(strays.map(\.partition)).count)", "\(strays.count)",
                 byteText(strays.reduce(0) { $0 + $1.size }),
                 key[1].isEmpty
-                    ? "its topic id can't be read" : "older than the topic that exists")
+                    ? "topic ID unreadable" : "superseded by the existing topic")
         }
         var text = table.lines
         if lost.topics.isEmpty, lost.strays.isEmpty {
-            text = ["No log is set aside."]
+            text = ["There are no stray logs."]
         } else {
             text += [
-                "`millrace topic restore NAME` or `--all` restores topics; `millrace topic discard`"
-                    + " deletes logs that nobody needs."
+                "Restore topics with `millrace topic restore NAME` or `--all`. Delete unneeded logs with"
+                    + " `millrace topic discard`."
             ]
         }
         if !lost.silentBrokers.isEmpty {
             let brokers = lost.silentBrokers.map(String.init).joined(separator: ", ")
-            text.append("Not heard from: broker \(brokers)")
+            text.append("Unreachable: broker \(brokers)")
         }
         printResult(
             output.output,
             json: .object([
                 ("topics", .array(lost.topics.map { json($0.name, $0, []) })),
                 ("strays", .array(lost.strays.map(\.json))),
-                ("silentBrokers", JSONValue(lost.silentBrokers)),
+                ("unreachableBrokers", JSONValue(lost.silentBrokers)),
             ]), text: text)
     }
 
@@ -187,7 +190,7 @@ struct TopicRestoreCommand: AsyncParsableCommand {
             table.add(
                 "\(partition.partition)", "\(partition.leader)",
                 idList(partition.replicas),
-                partition.isEmpty ? "no log of it was found" : "\(partition.logEndOffset)")
+                partition.isEmpty ? "no log found" : "\(partition.logEndOffset)")
         }
         for line in table.lines { print(line) }
     }
@@ -227,19 +230,20 @@ extension StrayLogDescription {
     }
 }
 
-/// `millrace topic discard`: logs that were set aside are deleted for good.
+/// `millrace topic discard`: permanently deletes stray logs.
 struct TopicDiscardCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "discard",
-        abstract: "Delete logs that brokers have set aside, for good, and get their space back.")
+        abstract: "Permanently delete stray (quarantined) logs to free disk space.",
+        discussion: "Run `millrace topic restore` without arguments to list the stray logs.")
 
-    @Argument(help: "The topic whose logs are deleted.")
+    @Argument(help: "The topic whose stray logs to delete.")
     var topic: String?
 
-    @Option(help: "Only logs of the topic with this id.")
+    @Option(help: "Delete only stray logs with this topic ID.")
     var topicID: String?
 
-    @Flag(help: "Delete all logs that were set aside.")
+    @Flag(help: "Delete all stray logs.")
     var all = false
 
     @OptionGroup var client: ClientOptions
@@ -247,7 +251,7 @@ struct TopicDiscardCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard all != (topic != nil || topicID != nil) else {
-            throw ValidationError("Say which: a topic, --topic-id, or --all.")
+            throw ValidationError("Specify either a topic or --topic-id, or --all.")
         }
     }
 
@@ -262,6 +266,6 @@ struct TopicDiscardCommand: AsyncParsableCommand {
         }
         printResult(
             output.output, json: .object([("deleted", JSONValue(count))]),
-            text: ["Deleted \(counted(count, "log")) that had been set aside"])
+            text: ["Deleted \(counted(count, "stray log"))"])
     }
 }

@@ -4,18 +4,18 @@ import Millrace
 /// A topic, or some of its partitions: `orders`, `orders:3`, `orders:0-2,7`.
 struct TopicSelection {
     var topic: String
-    /// `nil` for all of them.
+    /// `nil` selects all partitions.
     var partitions: [Int32]?
 
     static let help = ArgumentHelp(
-        "A topic, or some of its partitions, as in orders:0-2,7; repeatable.",
+        "A topic, optionally with partitions, such as orders or orders:0-2,7 (repeatable).",
         valueName: "topic[:partitions]")
 
     func contains(_ partition: TopicPartition) -> Bool {
         partition.topic == topic && partitions?.contains(partition.partition) ?? true
     }
 
-    /// The partitions that are meant.
+    /// Returns the selected partitions, after checking that they exist.
     func names(by admin: Admin) async throws(MillraceError) -> [TopicPartition] {
         let known = try await admin.describeTopic(topic).partitions.map(\.partition)
         for partition in partitions ?? [] where !known.contains(partition) {
@@ -51,7 +51,7 @@ extension TopicSelection: ExpressibleByArgument {
 }
 
 extension [TopicPartition] {
-    /// Such as `orders:0-2,7 payments:1`.
+    /// A compact description, such as `orders:0-2,7 payments:1`.
     var summary: String {
         var text = ""
         var run: (first: TopicPartition, last: TopicPartition)?

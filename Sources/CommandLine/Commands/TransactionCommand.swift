@@ -2,11 +2,11 @@ import ArgumentParser
 import Essentials
 import Millrace
 
-/// `millrace transaction`: transactions, from outside.
+/// `millrace transaction`: inspects and aborts transactions.
 struct TransactionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transaction",
-        abstract: "List and describe transactions, and abort one that holds readers back.",
+        abstract: "List, describe and abort transactions.",
         subcommands: [
             TransactionListCommand.self, TransactionDescribeCommand.self,
             TransactionAbortCommand.self,
@@ -16,14 +16,14 @@ struct TransactionCommand: AsyncParsableCommand {
 struct TransactionListCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List the transactional ids, each with its newest transaction.")
+        abstract: "List transactional IDs and the state of their latest transactions.")
 
-    @Flag(help: "Only those whose transaction is open, or about to end.")
+    @Flag(help: "List only transactions that are ongoing or completing.")
     var open = false
 
     @Option(
         help:
-            "Show instead where open transactions begin in the partitions of this topic, as its leaders know it."
+            "List the open transactions in this topic's partitions instead, as reported by the partition leaders."
     )
     var topic: String?
 
@@ -51,7 +51,7 @@ struct TransactionListCommand: AsyncParsableCommand {
     }
 
     private func list(in topic: String, by admin: Admin) async throws {
-        var table = Table("PARTITION", "BEGINS AT", "PRODUCER", "TRANSACTIONAL ID")
+        var table = Table("PARTITION", "START OFFSET", "PRODUCER", "TRANSACTIONAL ID")
         var json: [JSONValue] = []
         let owners = try await admin.listTransactions()
         for number in try await admin.describeTopic(topic).partitions.map(\.partition) {
@@ -60,7 +60,7 @@ struct TransactionListCommand: AsyncParsableCommand {
             {
                 let owner = owners.first { $0.producerID == open.producerID }?.transactionalID
                 table.add(
-                    "\(number)", "\(open.start)", "\(open.producerID)", owner ?? "(not known)")
+                    "\(number)", "\(open.start)", "\(open.producerID)", owner ?? "(unknown)")
                 json.append(
                     .object([
                         ("partition", JSONValue(number)), ("startOffset", JSONValue(open.start)),
@@ -77,9 +77,9 @@ struct TransactionListCommand: AsyncParsableCommand {
 
 struct TransactionDescribeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "describe", abstract: "Show the newest transaction of a transactional id.")
+        commandName: "describe", abstract: "Show the latest transaction of a transactional ID.")
 
-    @Argument(help: "The transactional id.")
+    @Argument(help: "The transactional ID.")
     var id: String
 
     @OptionGroup var client: ClientOptions
@@ -91,16 +91,16 @@ struct TransactionDescribeCommand: AsyncParsableCommand {
         }
         guard let known = all.first(where: { $0.transactionalID == id }) else {
             throw CommandFailure(
-                "there is no transactional id '\(id)'; see `millrace transaction list`")
+                "transactional ID '\(id)' not found; see `millrace transaction list`")
         }
         var lines = [
-            "Transactional id \(id): \(known.state)",
+            "Transactional ID \(id): \(known.state)",
             "Producer \(known.producerID), epoch \(known.epoch); coordinator: broker \(known.coordinator)",
         ]
         if let age = known.age { lines.append("Open for \(age); \(known.prospect)") }
         if !known.partitions.isEmpty { lines.append("Partitions: \(known.partitions.summary)") }
         if !known.groups.isEmpty {
-            lines.append("Offsets of groups: \(known.groups.joined(separator: ", "))")
+            lines.append("Consumer groups: \(known.groups.joined(separator: ", "))")
         }
         printResult(output.output, json: known.json, text: lines)
     }
@@ -108,32 +108,35 @@ struct TransactionDescribeCommand: AsyncParsableCommand {
 
 struct TransactionAbortCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "abort", abstract: "Abort an open transaction, as if its time were up.",
+        commandName: "abort", abstract: "Abort an open transaction, as if it had timed out.",
         discussion: """
-            A transaction that no coordinator knows of, after __transaction_state has lost records, is aborted in \
-            each partition by itself, with --topic, --partition and --begins-at from `millrace transaction list --topic`.
+            A hanging transaction is one that no coordinator knows of, because __transaction_state has lost records. \
+            Abort it in each partition separately, with the --topic, --partition and --start-offset shown by \
+            `millrace transaction list --topic`.
             """)
 
-    @Argument(help: "The transactional id.")
+    @Argument(help: "The transactional ID.")
     var id: String?
 
-    @Option(help: "The topic of a forgotten transaction.")
+    @Option(help: "The topic of a hanging transaction.")
     var topic: String?
 
-    @Option(help: "The partition of a forgotten transaction.")
+    @Option(help: "The partition of a hanging transaction.")
     var partition: Int32?
 
-    @Option(help: "The offset at which a forgotten transaction begins in that partition.")
-    var beginsAt: Int64?
+    @Option(help: "The first offset of a hanging transaction in that partition.")
+    var startOffset: Int64?
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard [topic != nil, partition != nil, beginsAt != nil].allSatisfy({ $0 == (id == nil) })
+        guard
+            [topic != nil, partition != nil, startOffset != nil].allSatisfy({ $0 == (id == nil) })
         else {
             throw ValidationError(
-                "Give a transactional id, or else all of --topic, --partition and --begins-at.")
+                "Specify either a transactional ID, or all of --topic, --partition and --start-offset."
+            )
         }
     }
 
@@ -141,9 +144,9 @@ struct TransactionAbortCommand: AsyncParsableCommand {
         try await client.withClient { client in
             let admin = Admin(client: client)
             if let id { try await admin.abortTransaction(id) }
-            if let topic, let partition, let beginsAt {
+            if let topic, let partition, let startOffset {
                 try await admin.abortTransaction(
-                    in: TopicPartition(topic: topic, partition: partition), startingAt: beginsAt)
+                    in: TopicPartition(topic: topic, partition: partition), startingAt: startOffset)
             }
         }
         printResult(
@@ -157,21 +160,21 @@ extension TransactionDescription {
         startedAt.map { ClockText.age(max(0, SystemClock.unixMilliseconds - $0)) }
     }
 
-    /// When an open transaction ends at the latest.
+    /// Describes when the open transaction will end at the latest.
     fileprivate var prospect: String {
         guard state == "Ongoing", let startedAt else {
-            return "it is decided, and ends when its partitions take writes"
+            return "its outcome is decided, and it completes when its partitions accept writes"
         }
         let left = startedAt + Int64(timeoutMilliseconds) - SystemClock.unixMilliseconds
-        return "it is aborted in \(ClockText.age(max(0, left))) unless it ends before"
+        return "it times out in \(ClockText.age(max(0, left)))"
     }
 
-    /// What it means for the readers of a topic; `nil` if nothing.
+    /// Describes how the transaction blocks `read_committed` consumers of a topic, or returns `nil` if it does not.
     func hindrance(in topic: String) -> String? {
         let held = partitions.filter { $0.topic == topic }
         guard !held.isEmpty, let age else { return nil }
         return
-            "Readers of committed records in \(held.summary) wait for the transaction of '\(transactionalID)', open for"
+            "read_committed consumers of \(held.summary) are blocked by the transaction of '\(transactionalID)', open for"
             + " \(age); \(prospect)."
     }
 

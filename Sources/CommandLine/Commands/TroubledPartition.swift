@@ -1,21 +1,21 @@
 import Metadata
 import Millrace
 
-/// A partition with fewer in-sync replicas than it should have.
+/// A partition that is offline or has out-of-sync replicas.
 struct TroubledPartition {
     let topic: String
     let description: PartitionDescription
-    /// How many in-sync replicas an acks=all write needs.
+    /// The effective `min.insync.replicas`.
     let minInSyncReplicas: Int
 
     var name: String { "\(topic)-\(description.partition)" }
     var isOffline: Bool { description.leader == nil }
-    /// Whether acks=all writes are refused.
+    /// Whether the partition rejects `acks=all` writes.
     var isUnderMinISR: Bool { description.isr.count < minInSyncReplicas }
 }
 
 extension Admin {
-    /// Those of these topics' partitions that lack something.
+    /// Returns the offline and under-replicated partitions of these topics.
     func troubledPartitions(
         of topics: [TopicDescription]
     ) async throws(MillraceError) -> [TroubledPartition] {
@@ -34,7 +34,7 @@ extension Admin {
                 guard error.code == .unknownTopicOrPartition else { throw error }
                 continue
             }
-            // The default that is described is that of partition 0, but it depends on each partition's replicas.
+            // The described default is that of partition 0, but the real one depends on each partition's replica count.
             let configured = configs.first { $0.source != .default }.flatMap { Int($0.value) }
             found += troubled.map { partition in
                 let replicas = partition.replicas.count - partition.addingReplicas.count

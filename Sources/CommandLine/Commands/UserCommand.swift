@@ -6,25 +6,29 @@ import Identity
 import Millrace
 import Protocol
 
-/// `millrace user`: passwords and roles.
+/// `millrace user`: manages users, passwords and roles.
 struct UserCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "user", abstract: "Create, change, list and delete users.",
+        commandName: "user", abstract: "Manage users, passwords and roles.",
         discussion: """
-            A password serves for SCRAM, PLAIN and HTTP Basic. Only salted hashes of it are sent to the cluster. \
-            The first user is made with --secret-file, or with the certificate of one of super.users.
+            A user's password works for SASL/SCRAM, SASL/PLAIN and HTTP Basic authentication. This command sends only \
+            salted hashes to the cluster. To create the first user, authenticate with --secret-file, or with the \
+            certificate of a principal in super.users.
             """,
         subcommands: [Create.self, Alter.self, Delete.self, List.self])
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "create",
-            abstract: "Create a user; the password is asked for, or read from standard input.")
+            abstract: "Create a user.",
+            discussion:
+                "Prompts for the password, or reads it from standard input if that is not a terminal."
+        )
 
-        @Argument(help: "The user's name.") var name: String
+        @Argument(help: "The user name.") var name: String
         @Option(
             name: .customLong("role"),
-            help: ArgumentHelp("A role of the user; repeatable.", valueName: "role"))
+            help: ArgumentHelp("Assign a role to the user (repeatable).", valueName: "role"))
         var roles: [String] = []
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
@@ -34,7 +38,7 @@ struct UserCommand: AsyncParsableCommand {
             try await client.alterAccess { known in
                 guard !known.credentials.contains(where: { $0.user.hasSameBytes(as: name) }) else {
                     throw CommandFailure(
-                        "there is a user '\(name)' already; `millrace user alter \(name) --password` sets a new password"
+                        "user '\(name)' already exists; set a new password with `millrace user alter \(name) --password`"
                     )
                 }
                 return password
@@ -50,16 +54,18 @@ struct UserCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "alter", abstract: "Change a user's password or roles.",
             discussion:
-                "Users of certificates and tokens may have roles without having been created.")
+                "Users who authenticate with certificates or tokens can be assigned roles without being created."
+        )
 
-        @Argument(help: "The user's name.") var name: String
+        @Argument(help: "The user name.") var name: String
         @Flag(
             help:
-                "Ask for a new password, or read it from standard input. The old one ends at once.")
+                "Prompt for a new password, or read it from standard input. Revokes the old one immediately."
+        )
         var password = false
-        @Option(help: ArgumentHelp("Give the user a role; repeatable.", valueName: "role"))
+        @Option(help: ArgumentHelp("Assign a role to the user (repeatable).", valueName: "role"))
         var addRole: [String] = []
-        @Option(help: ArgumentHelp("Take a role away; repeatable.", valueName: "role"))
+        @Option(help: ArgumentHelp("Remove a role from the user (repeatable).", valueName: "role"))
         var removeRole: [String] = []
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
@@ -67,7 +73,7 @@ struct UserCommand: AsyncParsableCommand {
         func validate() throws {
             guard password || !(addRole + removeRole).isEmpty else {
                 throw ValidationError(
-                    "Say what to change: --password, --add-role or --remove-role.")
+                    "Specify --password, --add-role or --remove-role.")
             }
         }
 
@@ -94,9 +100,9 @@ struct UserCommand: AsyncParsableCommand {
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete",
-            abstract: "Delete a user's password and roles; rules and quotas stay.")
+            abstract: "Delete a user's password and roles. ACLs and quotas are kept.")
 
-        @Argument(help: "The user's name.") var name: String
+        @Argument(help: "The user name.") var name: String
         @OptionGroup var client: ClientOptions
         @OptionGroup var output: OutputOptions
 
@@ -144,19 +150,19 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     private static func unknown(_ name: String) -> CommandFailure {
-        CommandFailure("there is no user '\(name)'; see `millrace user list`")
+        CommandFailure("user '\(name)' not found; see `millrace user list`")
     }
 
-    /// Reads a password, which is never an argument: others on the machine could see that.
+    /// Reads a password from the terminal or standard input, never from arguments, which other users can see.
     private static func newPassword(of user: String) throws -> [AccessChange] {
         func ask(_ prompt: String) -> String? { getpass(prompt).map { String(cString: $0) } }
         let isTyped = isatty(STDIN_FILENO) == 1
         guard let password = isTyped ? ask("Password for \(user): ") : readLine(), !password.isEmpty
         else {
-            throw CommandFailure("the password is empty; type one, or give it on standard input")
+            throw CommandFailure("the password is empty; type one, or pass it on standard input")
         }
-        if isTyped, ask("Once more: ") != password {
-            throw CommandFailure("the two passwords differ")
+        if isTyped, ask("Confirm password: ") != password {
+            throw CommandFailure("the passwords do not match")
         }
         return ScramMechanism.allCases.map {
             .credential(user: user, $0, ScramCredential($0, password: password))
@@ -179,7 +185,7 @@ extension ClientOptions {
         try await withClient { try await Admin(client: $0).describeAccess() }
     }
 
-    /// Makes the changes that `decide` works out from what there is.
+    /// Applies the changes that `decide` computes from the current users, ACLs and quotas.
     func alterAccess(_ decide: (WireDescribeAccessResponse) throws -> [AccessChange]) async throws {
         try await withClient { client in
             let admin = Admin(client: client)

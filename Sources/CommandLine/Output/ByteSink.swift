@@ -1,12 +1,12 @@
 import Glibc
 
-/// Bytes on their way to a file descriptor, gathered into large writes.
+/// A buffered writer for a file descriptor.
 struct ByteSink {
     private let descriptor: Int32
     private let limit: Int
     private var bytes: [UInt8] = []
 
-    /// The reader has gone (a closed pipe): nothing more can be written.
+    /// Whether the reader has closed the pipe, so that further output is discarded.
     private(set) var isBroken = false
 
     init(_ descriptor: Int32, limit: Int = 256 * 1024) {
@@ -29,7 +29,7 @@ struct ByteSink {
         bytes.append(byte)
     }
 
-    /// Writes out what has been gathered; a closed pipe is no error, but `isBroken`.
+    /// Writes the buffer; a closed pipe sets `isBroken` instead of throwing.
     mutating func flush() throws(CommandFailure) {
         defer { bytes.removeAll(keepingCapacity: true) }
         guard !isBroken, let code = writeAll(bytes, to: descriptor) else { return }
@@ -38,7 +38,7 @@ struct ByteSink {
     }
 }
 
-/// Writes all bytes; the `errno` if that fails.
+/// Writes all bytes, and returns the `errno` on failure.
 func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int32? {
     var start = 0
     while start < bytes.count {
@@ -48,7 +48,7 @@ func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int32? {
         if count >= 0 {
             start += count
         } else if errno == EAGAIN {
-            // The descriptor may have been made non-blocking by another process: wait until it takes more.
+            // Another process may have made the descriptor non-blocking, so wait until it is writable.
             var poll = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
             _ = Glibc.poll(&poll, 1, -1)
         } else if errno != EINTR {
@@ -59,7 +59,7 @@ func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int32? {
 }
 
 extension CommandFailure {
-    /// Standard output did not take what was written to it.
+    /// Returns the failure for an error on standard output.
     static func unwritable(_ code: Int32) -> CommandFailure {
         CommandFailure("can't write the output: \(systemMessage(code))")
     }

@@ -1,8 +1,8 @@
 import Glibc
 
-/// Times as people read them.
+/// Formats times and durations for display.
 enum ClockText {
-    /// `2026-11-21T10:05:32.123Z`, from milliseconds since 1970.
+    /// Formats milliseconds since the Unix epoch as in `2026-11-21T10:05:32.123Z`.
     static func timestamp(_ milliseconds: Int64) -> String {
         let (seconds, rest) = floorDivide(milliseconds, by: 1_000)
         let (days, second) = floorDivide(seconds, by: 86_400)
@@ -12,7 +12,7 @@ enum ClockText {
             + "T\(time.joined(separator: ":")).\(padded(rest, to: 3))Z"
     }
 
-    /// The time of day where this machine is, such as `10:05:32`.
+    /// Formats the local time of day, as in `10:05:32`.
     static func timeOfDay(_ milliseconds: Int64) -> String {
         var seconds = time_t(milliseconds / 1_000)
         var parts = tm()
@@ -21,7 +21,7 @@ enum ClockText {
             .joined(separator: ":")
     }
 
-    /// How long ago something was.
+    /// Formats a duration in a suitable unit.
     static func age(_ milliseconds: Int64) -> String {
         switch max(0, milliseconds) {
         case let age where age < 1_000: "\(age) ms"
@@ -32,7 +32,7 @@ enum ClockText {
         }
     }
 
-    /// The civil date of a number of days since 1970, counted in eras of 400 years from a 1 March.
+    /// Converts days since the Unix epoch to a civil date, using 400-year eras that start on 1 March.
     private static func date(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let (era, dayOfEra) = floorDivide(days + 719_468, by: 146_097)
         let yearOfEra =

@@ -1,6 +1,6 @@
-/// A help text in which the security options, which all client commands have, do not hide a command's own.
+/// Collapses the security options in the usage line, and moves their section after the command's own options.
 ///
-/// The argument parser spells them out in the line of usage, and lists them before all other options.
+/// By default, ArgumentParser spells them all out and lists them first.
 func tidiedHelp(_ text: String) -> String {
     var text = text
     if let first = text.firstRange(of: "[--profile <file>]"),
@@ -13,7 +13,7 @@ func tidiedHelp(_ text: String) -> String {
         let options = sections.firstIndex(where: { $0.hasPrefix("OPTIONS:") }), security < options
     {
         let moved = sections.remove(at: security)
-        // The last section ends with a line feed, which has to stay at the end.
+        // The last section ends with a newline, which must stay at the end.
         let endsText = sections[options - 1].hasSuffix("\n")
         if endsText { sections[options - 1].removeLast() }
         sections.insert(endsText ? moved + "\n" : moved, at: options)

@@ -3,31 +3,29 @@ import Synchronization
 
 /// Writes a line to standard output.
 ///
-/// It takes the place of Swift's `print` in this program, which says nothing when the line could not be
-/// written: a command whose output is lost must not end as if all were well.
+/// This shadows Swift's `print`, which ignores write errors: a command whose output is lost must not exit with 0.
 func print(_ line: some CustomStringConvertible) {
     StandardOutput.write("\(line)\n")
 }
 
-/// Standard output, and whether it took everything.
+/// Writes to standard output, and remembers write errors.
 enum StandardOutput {
     /// The `errno` of the first write that failed.
     private static let failure = Mutex<Int32?>(nil)
 
     static func write(_ text: String) {
         failure.withLock { failure in
-            // Output after a part that was lost would be misleading.
+            // Stop after the first error, because output with a gap would be misleading.
             if failure == nil { failure = writeAll(Array(text.utf8), to: STDOUT_FILENO) }
         }
     }
 
-    /// Writes a line for a person and ignores errors, because a node runs on when its terminal is closed.
+    /// Writes a status line and ignores errors, because a node must keep running if its terminal is closed.
     static func announce(_ line: String) {
         _ = writeAll(Array((line + "\n").utf8), to: STDOUT_FILENO)
     }
 
-    /// The exit code of a command that has ended with `code`, once it is known what became of its
-    /// output.
+    /// Returns the final exit status: `code`, or 1 if the command succeeded but its output could not be written.
     ///
     /// A reader that closes the pipe early, as `head` does, is not a failure.
     static func finish(_ code: Int32) -> Int32 {

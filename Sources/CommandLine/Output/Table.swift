@@ -1,4 +1,4 @@
-/// Rows under headings, each column as wide as it needs to be.
+/// A text table whose columns are sized to their contents.
 struct Table {
     private let headings: [String]
     private var rows: [[String]] = []
@@ -18,7 +18,7 @@ struct Table {
         rows.isEmpty ? ["There are no \(things)."] : lines
     }
 
-    /// The table's lines; columns that hold only numbers are aligned to the right.
+    /// The table's lines, with numeric columns right-aligned.
     var lines: [String] {
         let columns = headings.indices.map { index in
             rows.map { index < $0.count ? $0[index] : "" }
@@ -42,7 +42,7 @@ struct Table {
     }
 }
 
-/// A table for people, or JSON for programs.
+/// Prints a command's result as text or JSON.
 func printResult(_ format: OutputFormat, json: JSONValue, text: @autoclosure () -> [String]) {
     switch format {
     case .text: print(text().joined(separator: "\n"))

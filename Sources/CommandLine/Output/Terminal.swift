@@ -1,17 +1,17 @@
 import Glibc
 import Synchronization
 
-/// A terminal's other screen, which a live view draws on; the usual one comes back in the end.
+/// Draws live views on the terminal's alternate screen, and restores the main screen on exit.
 enum Terminal {
-    /// Set while the other screen is shown, and never again once the process is about to end.
+    /// Whether the alternate screen is active; never set again once the process is exiting.
     private static let isOpen = Mutex(false)
-    /// The other screen, without a cursor.
+    /// Switches to the alternate screen and hides the cursor.
     private static let enter: StaticString = "\u{1b}[?1049h\u{1b}[?25l"
     private static let leave: StaticString = "\u{1b}[?25h\u{1b}[?1049l"
 
     static var isInteractive: Bool { isatty(STDOUT_FILENO) == 1 }
 
-    /// Columns and rows; 80 and 24 if the terminal does not tell.
+    /// The terminal's size, or 80 by 24 if it is unknown.
     static var size: (columns: Int, rows: Int) {
         var size = winsize()
         guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0, size.ws_row > 0
@@ -19,7 +19,7 @@ enum Terminal {
         return (Int(size.ws_col), Int(size.ws_row))
     }
 
-    /// Shows the other screen until the process ends; Ctrl-C and SIGTERM then end it with code 0.
+    /// Switches to the alternate screen, after which Ctrl-C and SIGTERM exit with status 0.
     static func open() {
         isOpen.withLock { isOpen in
             write(enter)
@@ -27,7 +27,7 @@ enum Terminal {
         }
         Interruption.listen()
         Interruption.onRequest { end() }
-        // After Ctrl-Z the shell has its usual screen, and `fg` shows the other one again.
+        // Restore the main screen on Ctrl-Z, and return to the alternate screen on `fg`.
         var action = sigaction()
         action.__sigaction_handler.sa_handler = { _ in
             Terminal.write(Terminal.leave)
@@ -37,7 +37,7 @@ enum Terminal {
         sigaction(SIGTSTP, &action, nil)
     }
 
-    /// Shows the usual screen again.
+    /// Restores the main screen.
     static func close() {
         isOpen.withLock { isOpen in
             if isOpen { write(leave) }
@@ -48,12 +48,12 @@ enum Terminal {
     private static func end() -> Never {
         isOpen.withLock { isOpen in
             if isOpen { write(leave) }
-            // This happens before the lock is released, so that no frame is drawn on the usual screen.
+            // Exit while holding the lock, so that no frame is drawn on the main screen.
             _exit(0)
         }
     }
 
-    /// Replaces what is on the other screen; lines that are too long go on in the next.
+    /// Redraws the alternate screen, wrapping long lines.
     static func draw(_ text: [String]) {
         let (columns, rows) = size
         let lines = text.flatMap { wrapped($0, at: columns) }
@@ -61,7 +61,7 @@ enum Terminal {
         for line in lines.prefix(rows) {
             text += line + "\u{1b}[K\n"
         }
-        // The last line ends without a line feed, which could scroll.
+        // Omit the newline on the last row, because it would scroll the screen.
         if lines.count >= rows { text.removeLast() }
         text += "\u{1b}[J"
         isOpen.withLock { isOpen in
@@ -79,7 +79,7 @@ enum Terminal {
         return parts
     }
 
-    /// Safe in a signal handler.
+    /// Writes to the terminal in an async-signal-safe way.
     private static func write(_ text: StaticString) {
         _ = Glibc.write(STDOUT_FILENO, text.utf8Start, text.utf8CodeUnitCount)
     }

@@ -2,10 +2,10 @@ import Essentials
 import Millrace
 import Synchronization
 
-/// Says on standard error why a command has still nothing to show: what fails, and is tried again.
+/// Reports persistent retries and throttling on standard error, so that a slow command explains its delay.
 final class WaitingNotice: Sendable {
     private struct State {
-        /// When the trouble began, and when it was last seen.
+        /// The times of the first and of the latest failure in the current series.
         var since: MonotonicTime?
         var seenAt: MonotonicTime?
         var said: String?
@@ -13,18 +13,18 @@ final class WaitingNotice: Sendable {
         var throttleNotices = TokenBucket()
     }
 
-    /// Failures that last shorter than this, as when a leader moves, are not reported.
+    /// Shorter outages, such as a leader change, are not reported.
     private static let patience = Duration.milliseconds(1_500)
-    /// After this long without a failure the next one starts the time anew.
+    /// After this long without a failure, the next one starts a new series.
     private static let memory = Duration.seconds(5)
-    /// The shortest time between two different messages, and between two of the same.
+    /// The minimum intervals between two different messages, and between two identical ones.
     private static let interval = Duration.seconds(2)
     private static let repetition = Duration.seconds(15)
 
-    // A lock, because failures come from the client's loop and from tasks.
+    // Failures are reported both from the client's event loop and from tasks.
     private let state = Mutex(State())
 
-    /// The latest reported reason why something was tried again, if it is recent.
+    /// The last reported retry reason, if there was a failure recently.
     var reason: String? {
         state.withLock { state in
             guard let seenAt = state.seenAt, SystemClock.now - seenAt < Self.memory else {
@@ -34,17 +34,17 @@ final class WaitingNotice: Sendable {
         }
     }
 
-    /// Says now and then that a quota slows the command.
+    /// Reports, at a limited rate, that a quota is throttling the command.
     func throttled(_ note: String) {
         let isDue = state.withLock { state in
             state.throttleNotices.admit(oncePer: Self.repetition, now: SystemClock.now)
         }
-        if isDue { printError("millrace: slowed by a quota: waited \(note)") }
+        if isDue { printError("millrace: throttled by a quota: waited \(note)") }
     }
 
-    /// Takes note of a failure after which the client tries again.
+    /// Records a failure that the client will retry.
     func retried(_ error: MillraceError) {
-        // A new topic is not known everywhere at once, so the client looks for it a moment longer.
+        // This error is expected briefly, while the metadata of a new topic propagates.
         guard error.code != .unknownTopicOrPartition else { return }
         let isDue = state.withLock { state in
             let now = SystemClock.now
@@ -61,6 +61,6 @@ final class WaitingNotice: Sendable {
             state.saidAt = now
             return true
         }
-        if isDue { printError("millrace: still trying: \(error.message)") }
+        if isDue { printError("millrace: retrying: \(error.message)") }
     }
 }

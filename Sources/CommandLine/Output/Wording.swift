@@ -1,14 +1,14 @@
 import Essentials
 import Millrace
 
-// How every command words counts, sizes, lists and errors. `ClockText` does the same for times.
+// Formatting of lists, sizes, numbers and errors, shared by all commands. See `TimeFormat` for times.
 
-/// Such as "1,2,3" for a cell of a table, and "-" if the list is empty.
+/// Formats a table cell as "1,2,3", or as "-" if the list is empty.
 func idList(_ ids: [some CustomStringConvertible]) -> String {
     ids.isEmpty ? "-" : ids.map(\.description).joined(separator: ",")
 }
 
-/// A number of bytes for people to read.
+/// Formats a size in decimal units, such as "1.5 MB".
 func byteText(_ bytes: Int64) -> String {
     let units = ["kB", "MB", "GB", "TB"]
     guard bytes >= 1_000 else { return counted(bytes, "byte") }
@@ -21,10 +21,10 @@ func byteText(_ bytes: Int64) -> String {
     return rounded(value, 1) + " " + units[unit]
 }
 
-/// Such as "12%".
+/// Formats a fraction as a percentage, such as "12%".
 func percentText(_ share: Double) -> String { "\(Int((share * 100).rounded()))%" }
 
-/// A number with so many places after the point.
+/// Formats a number with a fixed number of decimal places.
 func rounded(_ value: Double, _ places: Int) -> String {
     guard value.isFinite else { return "-" }
     var scale = 1.0
@@ -40,6 +40,6 @@ func rounded(_ value: Double, _ places: Int) -> String {
 }
 
 extension MillraceError {
-    /// What happened and what to do, followed by the code that programs and Kafka's documents use.
+    /// The message, followed by the Kafka error name.
     var text: String { "\(message) (\(code))" }
 }

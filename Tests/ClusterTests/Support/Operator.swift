@@ -9,7 +9,9 @@ extension Cluster {
             Self.binary, arguments + ["--bootstrap", bootstrap], in: directory)
         #expect(result.exitCode == 1, "\(arguments): \(result.output)")
         // What a command says while it waits comes before.
-        let lines = result.errors.split(separator: "\n").filter { !$0.contains("still trying") }
+        let lines = result.errors.split(separator: "\n").filter {
+            !$0.contains("millrace: retrying")
+        }
         #expect(lines.count == 1, "\(result.errors)")
         return result.errors
     }
