@@ -75,12 +75,14 @@ extension [UInt8] {
 
     /// Reads either alphabet of RFC 4648, with or without padding.
     package init?(base64 text: some StringProtocol) {
-        var digits = text.utf8.map { digit in
-            switch digit {
-            case UInt8(ascii: "-"): UInt8(ascii: "+")
-            case UInt8(ascii: "_"): UInt8(ascii: "/")
-            default: digit
-            }
+        self.init(base64Digits: Array(text.utf8))
+    }
+
+    /// Decodes base64 that is given as UTF-8 bytes.
+    package init?(base64Digits digits: consuming [UInt8]) {
+        for index in digits.indices {
+            if digits[index] == UInt8(ascii: "-") { digits[index] = UInt8(ascii: "+") }
+            if digits[index] == UInt8(ascii: "_") { digits[index] = UInt8(ascii: "/") }
         }
         while digits.count % 4 != 0 { digits.append(UInt8(ascii: "=")) }
         guard let data = Data(base64Encoded: Data(digits)) else { return nil }

@@ -27,28 +27,28 @@ extension MetadataRecord {
         let json =
             switch self {
             case .featureLevel(let name, let level):
-                JSONText(["name": JSONText(name), "level": JSONText(level)])
+                JSONValue(fields: ["name": JSONValue(name), "level": JSONValue(level)])
             case .registerBroker(let broker):
                 broker.json
             case .unregisterBroker(let id, let epoch):
-                JSONText([
-                    "brokerId": JSONText(id.rawValue), "brokerEpoch": JSONText(epoch.rawValue),
+                JSONValue(fields: [
+                    "brokerId": JSONValue(id.rawValue), "brokerEpoch": JSONValue(epoch.rawValue),
                 ])
             case .brokerChange(let change):
-                JSONText([
-                    "brokerId": JSONText(change.id.rawValue),
-                    "brokerEpoch": JSONText(change.epoch.rawValue),
-                    "fenced": change.fenced.map { JSONText($0) },
-                    "inControlledShutdown": change.inControlledShutdown.map { JSONText($0) },
+                JSONValue(fields: [
+                    "brokerId": JSONValue(change.id.rawValue),
+                    "brokerEpoch": JSONValue(change.epoch.rawValue),
+                    "fenced": change.fenced.map { JSONValue($0) },
+                    "inControlledShutdown": change.inControlledShutdown.map { JSONValue($0) },
                 ])
             case .topic(let id, let name, let request, let owner):
-                JSONText([
-                    "name": JSONText(name), "topicId": JSONText(id.description),
-                    "requestId": request.map { JSONText($0.description) },
-                    "owner": owner == .anonymous ? nil : JSONText(owner.description),
+                JSONValue(fields: [
+                    "name": JSONValue(name), "topicId": JSONValue(id.description),
+                    "requestId": request.map { JSONValue($0.description) },
+                    "owner": owner == .anonymous ? nil : JSONValue(owner.description),
                 ])
             case .removeTopic(let id):
-                JSONText(["topicId": JSONText(id.description)])
+                JSONValue(fields: ["topicId": JSONValue(id.description)])
             case .partition(let id, let state):
                 state.json(id: id)
             case .partitionChange(let change):
@@ -56,117 +56,131 @@ extension MetadataRecord {
             case .config(let change):
                 change.json
             case .access(let change):
-                JSONText(["change": JSONText(change.description)])
+                JSONValue(fields: ["change": JSONValue(change.description)])
             case .noOp:
-                JSONText([:])
+                JSONValue(fields: [:])
             case .producerIDs(let broker, let epoch, let next):
-                JSONText([
-                    "brokerId": JSONText(broker.rawValue), "brokerEpoch": JSONText(epoch.rawValue),
-                    "nextProducerId": JSONText(next),
+                JSONValue(fields: [
+                    "brokerId": JSONValue(broker.rawValue),
+                    "brokerEpoch": JSONValue(epoch.rawValue),
+                    "nextProducerId": JSONValue(next),
                 ])
             case .deletedTopics(let first, let ids):
-                JSONText([
-                    "first": JSONText(first),
-                    "topicIds": JSONText(ids.map { JSONText($0.description) }),
+                JSONValue(fields: [
+                    "first": JSONValue(first),
+                    "topicIds": JSONValue(describing: ids),
                 ])
             }
-        return json.text
+        return json.text()
     }
 }
 
 extension BrokerRegistration {
-    var json: JSONText {
-        JSONText([
-            "brokerId": JSONText(id.rawValue),
-            "incarnationId": JSONText(incarnation.description),
-            "brokerEpoch": JSONText(epoch.rawValue),
-            "host": JSONText(host),
-            "port": JSONText(port),
+    var json: JSONValue {
+        JSONValue(fields: [
+            "brokerId": JSONValue(id.rawValue),
+            "incarnationId": JSONValue(incarnation.description),
+            "brokerEpoch": JSONValue(epoch.rawValue),
+            "host": JSONValue(host),
+            "port": JSONValue(port),
             "otherListeners": otherListeners.isEmpty
-                ? nil : JSONText(otherListeners.map { JSONText($0.description) }),
-            "rack": rack.map { JSONText($0) },
-            "logDirectoryIds": JSONText(directories.map { JSONText($0.description) }),
+                ? nil : JSONValue(describing: otherListeners),
+            "rack": rack.map { JSONValue($0) },
+            "logDirectoryIds": JSONValue(describing: directories),
             "offlineLogDirectoryIds": offlineDirectories.isEmpty
-                ? nil : JSONText(offlineDirectories.map { JSONText($0.description) }),
+                ? nil : JSONValue(describing: offlineDirectories),
             "lostLogDirectoryIds": lostDirectories.isEmpty
-                ? nil : JSONText(lostDirectories.map { JSONText($0.description) }),
-            "fenced": JSONText(fenced),
-            "inControlledShutdown": JSONText(inControlledShutdown),
-            "minFeatureLevel": featureLevels.map { JSONText($0.lowerBound) },
-            "maxFeatureLevel": featureLevels.map { JSONText($0.upperBound) },
+                ? nil : JSONValue(describing: lostDirectories),
+            "fenced": JSONValue(fenced),
+            "inControlledShutdown": JSONValue(inControlledShutdown),
+            "minFeatureLevel": featureLevels.map { JSONValue($0.lowerBound) },
+            "maxFeatureLevel": featureLevels.map { JSONValue($0.upperBound) },
         ])
     }
 }
 
 extension PartitionState {
     /// - Parameter id: left out where it goes without saying.
-    func json(id: TopicPartition?) -> JSONText {
-        JSONText([
-            "topicId": id.map { JSONText($0.topic.description) },
-            "partition": id.map { JSONText($0.partition) },
-            "replicas": JSONText(replicas),
-            "isr": JSONText(isr),
-            "eligibleLeaderReplicas": JSONText(eligibleLeaderReplicas),
-            "unprovenReplicas": unprovenReplicas.isEmpty ? nil : JSONText(unprovenReplicas),
-            "offlineReplicas": offlineReplicas.isEmpty ? nil : JSONText(offlineReplicas),
-            "targetReplicas": targetReplicas.isEmpty ? nil : JSONText(targetReplicas),
-            "addingReplicas": addingReplicas.isEmpty ? nil : JSONText(addingReplicas),
-            "isBalancing": isBalancing ? JSONText(true) : nil,
-            "isPinned": isPinned ? JSONText(true) : nil,
-            "formerReplicas": formerReplicas.isEmpty ? nil : JSONText(formerReplicas.map(\.json)),
-            "leader": leader.map { JSONText($0.rawValue) } ?? .null,
-            "leaderEpoch": JSONText(leaderEpoch.rawValue),
-            "partitionEpoch": JSONText(partitionEpoch.rawValue),
+    func json(id: TopicPartition?) -> JSONValue {
+        JSONValue(fields: [
+            "topicId": id.map { JSONValue($0.topic.description) },
+            "partition": id.map { JSONValue($0.partition) },
+            "replicas": JSONValue(replicas),
+            "isr": JSONValue(isr),
+            "eligibleLeaderReplicas": JSONValue(eligibleLeaderReplicas),
+            "unprovenReplicas": unprovenReplicas.isEmpty ? nil : JSONValue(unprovenReplicas),
+            "offlineReplicas": offlineReplicas.isEmpty ? nil : JSONValue(offlineReplicas),
+            "targetReplicas": targetReplicas.isEmpty ? nil : JSONValue(targetReplicas),
+            "addingReplicas": addingReplicas.isEmpty ? nil : JSONValue(addingReplicas),
+            "isBalancing": isBalancing ? JSONValue(true) : nil,
+            "isPinned": isPinned ? JSONValue(true) : nil,
+            "formerReplicas": formerReplicas.isEmpty ? nil : .array(formerReplicas.map(\.json)),
+            "leader": leader.map { JSONValue($0.rawValue) } ?? .null,
+            "leaderEpoch": JSONValue(leaderEpoch.rawValue),
+            "partitionEpoch": JSONValue(partitionEpoch.rawValue),
         ])
     }
 }
 
 extension FormerReplica {
-    fileprivate var json: JSONText {
-        JSONText([
-            "broker": JSONText(broker.rawValue), "leaderEpoch": JSONText(leaderEpoch.rawValue),
+    fileprivate var json: JSONValue {
+        JSONValue(fields: [
+            "broker": JSONValue(broker.rawValue), "leaderEpoch": JSONValue(leaderEpoch.rawValue),
         ])
     }
 }
 
 extension PartitionChange {
-    fileprivate var json: JSONText {
-        let newLeader: JSONText? =
+    fileprivate var json: JSONValue {
+        let newLeader: JSONValue? =
             switch leader {
             case nil: nil
             case .some(.none): .null
-            case .broker(let id): JSONText(id.rawValue)
+            case .broker(let id): JSONValue(id.rawValue)
             }
-        return JSONText([
-            "topicId": JSONText(id.topic.description),
-            "partition": JSONText(id.partition),
-            "replicas": replicas.map { JSONText($0) },
-            "isr": isr.map { JSONText($0) },
-            "eligibleLeaderReplicas": eligibleLeaderReplicas.map { JSONText($0) },
-            "unprovenReplica": unprovenReplica.map { JSONText($0.rawValue) },
-            "offlineReplicas": offlineReplicas.map { JSONText($0) },
-            "targetReplicas": targetReplicas.map { JSONText($0) },
-            "addingReplicas": addingReplicas.map { JSONText($0) },
-            "isBalancing": isBalancing ? JSONText(true) : nil,
-            "isPinned": isPinned.map { JSONText($0) },
+        return JSONValue(fields: [
+            "topicId": JSONValue(id.topic.description),
+            "partition": JSONValue(id.partition),
+            "replicas": replicas.map { JSONValue($0) },
+            "isr": isr.map { JSONValue($0) },
+            "eligibleLeaderReplicas": eligibleLeaderReplicas.map { JSONValue($0) },
+            "unprovenReplica": unprovenReplica.map { JSONValue($0.rawValue) },
+            "offlineReplicas": offlineReplicas.map { JSONValue($0) },
+            "targetReplicas": targetReplicas.map { JSONValue($0) },
+            "addingReplicas": addingReplicas.map { JSONValue($0) },
+            "isBalancing": isBalancing ? JSONValue(true) : nil,
+            "isPinned": isPinned.map { JSONValue($0) },
             "leader": newLeader,
-            "leaderEpoch": leaderEpoch.map { JSONText($0.rawValue) },
-            "reason": electionReason.map { JSONText("\($0)") },
+            "leaderEpoch": leaderEpoch.map { JSONValue($0.rawValue) },
+            "reason": electionReason.map { JSONValue("\($0)") },
         ])
     }
 }
 
 extension ConfigChange {
-    fileprivate var json: JSONText {
-        let topic: JSONText? = if case .topic(let name) = resource { JSONText(name) } else { nil }
-        let broker: JSONText? =
-            if case .broker(let id) = resource { JSONText(id.rawValue) } else { nil }
-        return JSONText([
+    fileprivate var json: JSONValue {
+        let topic: JSONValue? = if case .topic(let name) = resource { JSONValue(name) } else { nil }
+        let broker: JSONValue? =
+            if case .broker(let id) = resource { JSONValue(id.rawValue) } else { nil }
+        return JSONValue(fields: [
             "topic": topic,
             "brokerId": broker,
-            "cluster": resource == .clusterDefault ? JSONText(true) : nil,
-            "name": JSONText(name),
-            "value": value.map { JSONText($0) } ?? .null,
+            "cluster": resource == .clusterDefault ? JSONValue(true) : nil,
+            "name": JSONValue(name),
+            "value": value.map { JSONValue($0) } ?? .null,
         ])
     }
+}
+
+extension JSONValue {
+    /// An object without the fields that are `nil`.
+    fileprivate init(fields: KeyValuePairs<String, JSONValue?>) {
+        self = .object(fields.compactMap { name, value in value.map { (name, $0) } })
+    }
+
+    fileprivate init(describing values: [some CustomStringConvertible]) {
+        self = .array(values.map { .string($0.description) })
+    }
+
+    fileprivate init(_ brokers: [NodeID]) { self.init(brokers.map(\.rawValue)) }
 }

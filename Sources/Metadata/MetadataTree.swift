@@ -82,7 +82,7 @@ package struct MetadataTree: Sendable {
         case topic(TopicImage)
         case partitions(TopicImage)
         case topicIDs
-        case leaf(JSONText)
+        case leaf(JSONValue)
     }
 
     private func child(_ name: String, of node: Node) -> Node? {
@@ -103,16 +103,16 @@ package struct MetadataTree: Sendable {
         case .configuredTopics:
             return configs(of: .topic(name))
         case .configsOf(let resource):
-            return image.configs[resource]?[name].map { .leaf(JSONText($0)) }
+            return image.configs[resource]?[name].map { .leaf(JSONValue($0)) }
         case .features:
-            return image.features[name].map { .leaf(JSONText($0)) }
+            return image.features[name].map { .leaf(JSONValue($0)) }
         case .producerIDs:
-            return name == "next" ? .leaf(JSONText(image.nextProducerID)) : nil
+            return name == "next" ? .leaf(JSONValue(image.nextProducerID)) : nil
         case .topics:
             return image.topic(named: name).map { .topic($0) }
         case .topic(let topic):
             return switch name {
-            case "id": .leaf(JSONText(topic.id.description))
+            case "id": .leaf(JSONValue(topic.id.description))
             case "partitions": .partitions(topic)
             default: nil
             }
@@ -122,7 +122,7 @@ package struct MetadataTree: Sendable {
             }
             return .leaf(topic.partitions[number].json(id: nil))
         case .topicIDs:
-            return TopicID(name).flatMap { image.topics[$0] }.map { .leaf(JSONText($0.name)) }
+            return TopicID(name).flatMap { image.topics[$0] }.map { .leaf(JSONValue($0.name)) }
         case .broker, .leaf:
             return nil
         }
@@ -144,7 +144,7 @@ package struct MetadataTree: Sendable {
         case .brokers:
             return .directory(image.brokers.keys.sorted().map(\.description))
         case .broker(let broker):
-            return .value(broker.json.text)
+            return .value(broker.json.text())
         case .configs:
             return .directory(["brokers", "cluster", "topics"])
         case .configuredBrokers:
@@ -172,7 +172,7 @@ package struct MetadataTree: Sendable {
         case .topicIDs:
             return .directory(image.topics.keys.map(\.description).sorted())
         case .leaf(let value):
-            return .value(value.text)
+            return .value(value.text())
         }
     }
 }

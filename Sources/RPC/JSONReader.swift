@@ -1,7 +1,7 @@
 package import Essentials
 package import NIOCore
 
-/// Reads JSON text (RFC 8259) where it lies, one value after the other.
+/// Validates and reads the JSON text (RFC 8259) of a request in place, one value after the other.
 ///
 /// Its cost is bounded by the length of the text. Memory is taken only for strings that have escapes.
 package struct JSONReader {
@@ -31,24 +31,18 @@ package struct JSONReader {
     package static func read<Value>(
         _ text: ByteBuffer, _ body: (inout JSONReader) throws(Failure) -> Value
     ) throws(Failure) -> Value {
-        let result = text.withUnsafeReadableBytes { bytes -> Result<Value, Failure> in
-            do throws(Failure) {
-                guard bytes.isUTF8 else {
-                    throw Failure(
-                        .invalidRequest, "the request is not UTF-8, which JSON has to be")
-                }
-                var reader = JSONReader(text: text, bytes: bytes)
-                let value = try body(&reader)
-                reader.skipSpace()
-                guard reader.position == bytes.count else {
-                    throw reader.syntaxError("nothing may follow the value")
-                }
-                return .success(value)
-            } catch {
-                return .failure(error)
+        try text.withUnsafeReadableBytes { bytes throws(Failure) in
+            guard bytes.isUTF8 else {
+                throw Failure(.invalidRequest, "the request is not UTF-8, which JSON has to be")
             }
+            var reader = JSONReader(text: text, bytes: bytes)
+            let value = try body(&reader)
+            reader.skipSpace()
+            guard reader.position == bytes.count else {
+                throw reader.syntaxError("nothing may follow the value")
+            }
+            return value
         }
-        return try result.get()
     }
 
     private init(text: ByteBuffer, bytes: UnsafeRawBufferPointer) {
@@ -62,9 +56,9 @@ package struct JSONReader {
     package mutating func peek() throws(Failure) -> Kind {
         skipSpace()
         switch byte {
-        case UInt8(ascii: "{"): return .object
-        case UInt8(ascii: "["): return .array
-        case UInt8(ascii: "\""): return .string
+        case .openBrace: return .object
+        case .openBracket: return .array
+        case .quote: return .string
         case UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"): return .number
         case UInt8(ascii: "t"), UInt8(ascii: "f"): return .boolean
         case UInt8(ascii: "n"): return .null
@@ -77,7 +71,7 @@ package struct JSONReader {
         _ member: (inout JSONReader, String) throws(Failure) -> Void
     ) throws(Failure) {
         guard try peek() == .object else { throw syntaxError("an object is missing") }
-        try readItems(until: UInt8(ascii: "}")) { reader throws(Failure) in
+        try readItems(until: .closeBrace) { reader throws(Failure) in
             let name = try reader.readName()
             // Callers compare and quote names.
             guard name.readableBytes <= Self.maxNameBytes else {
@@ -92,7 +86,7 @@ package struct JSONReader {
         _ element: (inout JSONReader) throws(Failure) -> Void
     ) throws(Failure) {
         guard try peek() == .array else { throw syntaxError("an array is missing") }
-        try readItems(until: UInt8(ascii: "]"), element)
+        try readItems(until: .closeBracket, element)
     }
 
     /// The characters of a string, in UTF-8.
@@ -115,12 +109,12 @@ package struct JSONReader {
     package mutating func skipValue() throws(Failure) {
         switch try peek() {
         case .object:
-            try readItems(until: UInt8(ascii: "}")) { reader throws(Failure) in
+            try readItems(until: .closeBrace) { reader throws(Failure) in
                 _ = try reader.readName()
                 try reader.skipValue()
             }
         case .array:
-            try readItems(until: UInt8(ascii: "]")) { reader throws(Failure) in
+            try readItems(until: .closeBracket) { reader throws(Failure) in
                 try reader.skipValue()
             }
         case .string: _ = try scanString()
@@ -161,7 +155,7 @@ package struct JSONReader {
             repeat {
                 try item(&self)
                 skipSpace()
-            } while take(UInt8(ascii: ","))
+            } while take(.comma)
             guard take(end) else {
                 throw syntaxError("',' or '\(Character(UnicodeScalar(end)))' is missing")
             }
@@ -172,12 +166,12 @@ package struct JSONReader {
     /// A member's name and the colon after it.
     private mutating func readName() throws(Failure) -> ByteBuffer {
         skipSpace()
-        guard byte == UInt8(ascii: "\"") else {
+        guard byte == .quote else {
             throw syntaxError("a name in double quotes is missing")
         }
         let name = try readString()
         skipSpace()
-        guard take(UInt8(ascii: ":")) else { throw syntaxError("':' is missing") }
+        guard take(.colon) else { throw syntaxError("':' is missing") }
         return name
     }
 
@@ -210,10 +204,10 @@ package struct JSONReader {
         var hasEscapes = false
         while position < bytes.count {
             switch bytes[position] {
-            case UInt8(ascii: "\""):
+            case .quote:
                 position += 1
                 return (start..<(position - 1), hasEscapes)
-            case UInt8(ascii: "\\"):
+            case .backslash:
                 hasEscapes = true
                 position += 1
                 try skipEscape()
@@ -231,8 +225,13 @@ package struct JSONReader {
         switch byte {
         case UInt8(ascii: "u"):
             position += 1
-            _ = try readHexDigits()
-        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"), UInt8(ascii: "b"),
+            for _ in 0..<4 {
+                guard byte < 0x80, Character(UnicodeScalar(byte)).isHexDigit else {
+                    throw syntaxError("\\u needs four hexadecimal digits")
+                }
+                position += 1
+            }
+        case .quote, .backslash, UInt8(ascii: "/"), UInt8(ascii: "b"),
             UInt8(ascii: "f"), UInt8(ascii: "n"), UInt8(ascii: "r"), UInt8(ascii: "t"):
             position += 1
         default:
@@ -240,84 +239,30 @@ package struct JSONReader {
         }
     }
 
-    private mutating func readHexDigits() throws(Failure) -> UInt16 {
-        var value: UInt16 = 0
-        for _ in 0..<4 {
-            guard let digit = Character(UnicodeScalar(byte)).hexDigitValue, byte < 0x80 else {
-                throw syntaxError("\\u needs four hexadecimal digits")
-            }
-            value = value << 4 | UInt16(digit)
-            position += 1
-        }
-        return value
-    }
-
     private func slice(_ range: Range<Int>) -> ByteBuffer {
         text.getSlice(at: text.readerIndex + range.lowerBound, length: range.count) ?? ByteBuffer()
     }
 
     /// The characters of the string that lies at `range`, whose escapes are known to be well formed.
-    private func unescape(_ range: Range<Int>) throws(Failure) -> ByteBuffer {
+    private mutating func unescape(_ range: Range<Int>) throws(Failure) -> ByteBuffer {
+        let escaped = UnsafeRawBufferPointer(rebasing: bytes[range])
         var output = ByteBuffer()
-        output.reserveCapacity(range.count)
-        var reader = self
-        reader.position = range.lowerBound
-        while reader.position < range.upperBound {
-            let run = bytes[reader.position..<range.upperBound].prefix { $0 != UInt8(ascii: "\\") }
-            output.writeBytes(UnsafeRawBufferPointer(rebasing: run))
-            reader.position += run.count
-            guard reader.position < range.upperBound else { break }
-            reader.position += 1
-            let escaped = reader.byte
-            reader.position += 1
-            switch escaped {
-            case UInt8(ascii: "b"): output.writeInteger(UInt8(0x08))
-            case UInt8(ascii: "f"): output.writeInteger(UInt8(0x0c))
-            case UInt8(ascii: "n"): output.writeInteger(UInt8(0x0a))
-            case UInt8(ascii: "r"): output.writeInteger(UInt8(0x0d))
-            case UInt8(ascii: "t"): output.writeInteger(UInt8(0x09))
-            case UInt8(ascii: "u"): output.writeString(String(try reader.readScalar()))
-            default: output.writeInteger(escaped)
-            }
+        var unpairedSurrogate: Int?
+        output.writeWithUnsafeMutableBytes(minimumWritableBytes: range.count) { plain in
+            let result = JSONScanner.unescape(escaped, into: plain)
+            unpairedSurrogate = result?.unpairedSurrogate
+            return result?.count ?? 0
         }
-        return output
-    }
-
-    /// The character of one `\u` escape, or of the two that make a surrogate pair.
-    private mutating func readScalar() throws(Failure) -> Character {
-        let first = try readHexDigits()
-        if let scalar = UnicodeScalar(first) { return Character(scalar) }
-        if UTF16.isLeadSurrogate(first), take(UInt8(ascii: "\\")), take(UInt8(ascii: "u")) {
-            let second = try readHexDigits()
-            if UTF16.isTrailSurrogate(second) {
-                let value = 0x1_0000 + (UInt32(first) - 0xd800) << 10 + (UInt32(second) - 0xdc00)
-                if let scalar = UnicodeScalar(value) { return Character(scalar) }
-            }
-        }
+        guard let unpairedSurrogate else { return output }
+        position = range.lowerBound + unpairedSurrogate
         throw syntaxError("a string has half of a surrogate pair, which is no character")
     }
 
     private func withoutSpace(_ range: Range<Int>) -> ByteBuffer {
         var output = ByteBuffer()
         output.reserveCapacity(range.count)
-        var isInString = false
-        var isEscaped = false
-        var start = range.lowerBound
-        for index in range {
-            let byte = bytes[index]
-            if isEscaped {
-                isEscaped = false
-            } else if isInString {
-                isEscaped = byte == UInt8(ascii: "\\")
-                isInString = byte != UInt8(ascii: "\"")
-            } else if byte == UInt8(ascii: "\"") {
-                isInString = true
-            } else if byte <= 0x20 {
-                output.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[start..<index]))
-                start = index + 1
-            }
-        }
-        output.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[start..<range.upperBound]))
+        var scanner = JSONScanner(UnsafeRawBufferPointer(rebasing: bytes[range]))
+        while let token = scanner.token() { output.writeBytes(token) }
         return output
     }
 

@@ -90,18 +90,16 @@ package struct JSONCondition: Sendable {
     }
 
     func matches(_ text: UnsafeRawBufferPointer) -> Bool {
-        var walk = JSONWalk(bytes: text)
-        return mayMatch(within: text) && walk.finds(steps[...], valueBytes) == true
+        var scanner = JSONScanner(text)
+        return mayMatch(within: text) && scanner.finds(steps[...], valueBytes) == true
     }
 }
 
-/// A place in a JSON text that only moves forward.
-private struct JSONWalk {
-    let bytes: UnsafeRawBufferPointer
-    var position = 0
-
+extension JSONScanner {
     /// Looks into the value that begins here, and ends behind it unless it matches; `nil` if the text is no JSON.
-    mutating func finds(_ steps: ArraySlice<JSONCondition.Step>, _ wanted: [UInt8]?) -> Bool? {
+    fileprivate mutating func finds(_ steps: ArraySlice<JSONCondition.Step>, _ wanted: [UInt8]?)
+        -> Bool?
+    {
         guard let first = peek() else { return nil }
         let isContainer = first == .openBrace || first == .openBracket
         guard let step = steps.first else {
@@ -109,7 +107,7 @@ private struct JSONWalk {
             if first == .quote {
                 return string().map { text in wanted.map { Self.spells(text, $0) } ?? true }
             }
-            return word().map { text in wanted.map { text.equals($0) } ?? true }
+            return literal().map { text in wanted.map { text.equals($0) } ?? true }
         }
         guard isContainer else { return passValue() }
         let end: UInt8 = first == .openBrace ? .closeBrace : .closeBracket
@@ -131,110 +129,23 @@ private struct JSONWalk {
         return take(end) ? false : nil
     }
 
-    /// Passes over a value of any depth, in which nothing is found; `nil` if it does not end.
-    private mutating func passValue() -> Bool? {
-        var depth = 0
-        repeat {
-            switch peek() {
-            case nil: return nil
-            case UInt8.quote?: guard string() != nil else { return nil }
-            case UInt8.openBrace?, UInt8.openBracket?:
-                depth += 1
-                position += 1
-            case UInt8.closeBrace?, UInt8.closeBracket?:
-                depth -= 1
-                position += 1
-            case UInt8.comma?, UInt8.colon?: position += 1
-            case _?: guard word() != nil else { return nil }
-            }
-        } while depth > 0
-        return depth == 0 ? false : nil
-    }
-
-    /// The next byte that is no white space.
-    private mutating func peek() -> UInt8? {
-        while position < bytes.count, bytes[position] <= 0x20 { position += 1 }
-        return position < bytes.count ? bytes[position] : nil
-    }
-
-    private mutating func take(_ byte: UInt8) -> Bool {
-        guard peek() == byte else { return false }
-        position += 1
-        return true
-    }
-
-    /// What is between the quotes of the string that begins here.
-    private mutating func string() -> UnsafeRawBufferPointer? {
-        let start = position + 1
-        var end = start
-        while end < bytes.count, bytes[end] != .quote { end += bytes[end] == .backslash ? 2 : 1 }
-        guard end < bytes.count else { return nil }
-        position = end + 1
-        return bytes.part(start..<end)
-    }
-
-    /// The number, `true`, `false` or `null` that begins here.
-    private mutating func word() -> UnsafeRawBufferPointer? {
-        let start = position
-        while position < bytes.count, bytes[position].isOfWord { position += 1 }
-        return position > start ? bytes.part(start..<position) : nil
-    }
+    /// Skips a value in which nothing is found; `nil` if it does not end.
+    private mutating func passValue() -> Bool? { skipValue() ? false : nil }
 
     /// Whether the inside of a JSON string stands for `wanted`.
     private static func spells(_ text: UnsafeRawBufferPointer, _ wanted: [UInt8]) -> Bool {
         // An escape is longer than what it stands for, but never more than six times as long.
         guard text.count >= wanted.count, text.count / 6 <= wanted.count else { return false }
         guard text.find(.backslash) != nil else { return text.equals(wanted) }
-        var plain: [UInt8] = []
-        var rest = text[...]
-        while let byte = rest.popFirst() {
-            guard byte == .backslash, let escaped = rest.popFirst() else {
-                plain.append(byte)
-                continue
-            }
-            switch escaped {
-            case UInt8(ascii: "b"): plain.append(0x08)
-            case UInt8(ascii: "f"): plain.append(0x0C)
-            case UInt8(ascii: "n"): plain.append(0x0A)
-            case UInt8(ascii: "r"): plain.append(0x0D)
-            case UInt8(ascii: "t"): plain.append(0x09)
-            case UInt8(ascii: "u"):
-                guard let first = codeUnit(&rest) else { return false }
-                var units = [first]
-                if UTF16.isLeadSurrogate(first), rest.starts(with: #"\u"#.utf8) {
-                    rest = rest.dropFirst(2)
-                    guard let second = codeUnit(&rest) else { return false }
-                    units.append(second)
-                }
-                plain += String(decoding: units, as: UTF16.self).utf8
-            default: plain.append(escaped)
-            }
+        return withUnsafeTemporaryAllocation(byteCount: text.count, alignment: 1) { plain in
+            guard let count = unescape(text, into: plain)?.count else { return false }
+            return UnsafeRawBufferPointer(plain).part(0..<count).equals(wanted)
         }
-        return plain == wanted
-    }
-
-    private static func codeUnit(_ rest: inout Slice<UnsafeRawBufferPointer>) -> UInt16? {
-        defer { rest = rest.dropFirst(4) }
-        return UInt16(String(decoding: rest.prefix(4), as: UTF8.self), radix: 16)
     }
 }
 
 extension UInt8 {
-    fileprivate static var quote: UInt8 { UInt8(ascii: "\"") }
-    fileprivate static var backslash: UInt8 { UInt8(ascii: "\\") }
     fileprivate static var slash: UInt8 { UInt8(ascii: "/") }
     fileprivate static var dot: UInt8 { UInt8(ascii: ".") }
     fileprivate static var star: UInt8 { UInt8(ascii: "*") }
-    fileprivate static var comma: UInt8 { UInt8(ascii: ",") }
-    fileprivate static var colon: UInt8 { UInt8(ascii: ":") }
-    fileprivate static var openBrace: UInt8 { UInt8(ascii: "{") }
-    fileprivate static var closeBrace: UInt8 { UInt8(ascii: "}") }
-    fileprivate static var openBracket: UInt8 { UInt8(ascii: "[") }
-    fileprivate static var closeBracket: UInt8 { UInt8(ascii: "]") }
-
-    /// Whether it may be part of a number, or of `true`, `false` or `null`.
-    fileprivate var isOfWord: Bool {
-        self &- UInt8(ascii: "0") < 10 || (self | 0x20) &- UInt8(ascii: "a") < 26 || self == .dot
-            || self == UInt8(ascii: "-") || self == UInt8(ascii: "+")
-    }
 }

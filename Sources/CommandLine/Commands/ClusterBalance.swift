@@ -1,3 +1,4 @@
+import Essentials
 import Millrace
 
 /// The output of `millrace cluster --balance`: each broker's load relative to the mean.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace cluster changes`: lists recent cluster events from the metadata log.

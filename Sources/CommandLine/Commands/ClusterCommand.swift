@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace cluster`: inspects and manages nodes, health and feature levels.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace cluster cordon`: excludes a broker from new replica assignments.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace cluster features`: shows the finalized and supported feature levels.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace config describe`: shows the configs of a running cluster and their sources.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import enum Essentials.JSONValue
 import Millrace
 
 /// `millrace group`: manages consumer groups and share groups.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import enum Essentials.JSONValue
 import func Essentials.counted
 import Millrace
 

@@ -1,3 +1,4 @@
+import enum Essentials.JSONValue
 import func Essentials.counted
 import Millrace
 import NIOCore

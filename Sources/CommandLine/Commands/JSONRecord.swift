@@ -1,5 +1,5 @@
-import FoundationEssentials
 import Essentials
+import Identity
 import Millrace
 import NIOCore
 import RPC
@@ -111,24 +111,13 @@ struct JSONRecord {
             var bytes: ByteBuffer?
             try reader.readObject { reader, name throws(Failure) in
                 guard name == "base64", try reader.peek() == .string,
-                    let decoded = decodeBase64(try reader.readString())
+                    let decoded = [UInt8](base64Digits: Array(buffer: try reader.readString()))
                 else { throw expected }
-                bytes = decoded
+                bytes = ByteBuffer(bytes: decoded)
             }
             guard let bytes else { throw expected }
             return bytes
         case .array, .number, .boolean: throw expected
         }
     }
-
-    /// Decodes standard or URL-safe base64, with or without padding.
-    private static func decodeBase64(_ text: ByteBuffer) -> ByteBuffer? {
-        var digits = text.readableBytesView.map { digit in
-            digit == UInt8(ascii: "-")
-                ? UInt8(ascii: "+") : digit == UInt8(ascii: "_") ? UInt8(ascii: "/") : digit
-        }
-        while digits.count % 4 != 0 { digits.append(UInt8(ascii: "=")) }
-        return Data(base64Encoded: Data(digits)).map { ByteBuffer(bytes: $0) }
-    }
-
 }

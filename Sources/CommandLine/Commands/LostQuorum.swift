@@ -1,3 +1,4 @@
+import Essentials
 import Millrace
 
 /// Describes a metadata quorum without a leader: the state of each voter, and how to recover.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace metadata`: inspects the cluster metadata and the metadata log.
@@ -60,7 +61,7 @@ func printMetadata(
         case .directory(let names):
             (("entries", .array(names.map { .string($0) })), names)
         case .value(let json):
-            (("value", .raw(json)), [indentedJSON(json)])
+            (("value", .raw(json)), [JSONValue.raw(json).text(isIndented: true)])
         }
     switch output {
     case .text: if !lines.isEmpty { print(lines.joined(separator: "\n")) }
@@ -68,6 +69,6 @@ func printMetadata(
         let object = JSONValue.object([
             ("path", .string(path)), ("offset", JSONValue(offset)), field,
         ])
-        print(indentedJSON(object.text()))
+        print(object.text(isIndented: true))
     }
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import enum Essentials.JSONValue
 import Millrace
 
 /// `millrace partition`: reassigns partitions and elects leaders.

@@ -1,3 +1,4 @@
+import Essentials
 import FoundationEssentials
 import Millrace
 import NIOCore

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace topic alter`: changes a topic's configs or adds partitions.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 struct TopicDeleteRecordsCommand: AsyncParsableCommand {

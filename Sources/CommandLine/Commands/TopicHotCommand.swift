@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace topic hot`: shows the topics, partitions and keys with the most traffic.

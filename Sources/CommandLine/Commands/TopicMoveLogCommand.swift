@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 
 /// `millrace topic move-log`: moves a replica between the log directories of a broker.

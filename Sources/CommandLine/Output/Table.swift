@@ -1,3 +1,5 @@
+import Essentials
+
 /// A text table whose columns are sized to their contents.
 struct Table {
     private let headings: [String]

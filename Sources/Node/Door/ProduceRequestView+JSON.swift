@@ -1,5 +1,6 @@
 internal import Essentials
 internal import FoundationEssentials
+internal import Identity
 internal import NIOCore
 internal import Protocol
 internal import RPC
@@ -220,16 +221,7 @@ extension JSONReader {
         _ place: @autoclosure () -> String
     ) throws(Failure) -> ByteBuffer {
         let start = self
-        var text = try string(place())
-        // Both alphabets are taken, with or without padding.
-        var plain = [UInt8](text.readableBytesView)
-        for index in plain.indices {
-            if plain[index] == UInt8(ascii: "-") { plain[index] = UInt8(ascii: "+") }
-            if plain[index] == UInt8(ascii: "_") { plain[index] = UInt8(ascii: "/") }
-        }
-        while plain.count % 4 != 0 { plain.append(UInt8(ascii: "=")) }
-        text.clear()
-        guard let data = Data(base64Encoded: Data(plain)) else {
+        guard let data = [UInt8](base64Digits: Array(buffer: try string(place()))) else {
             self = start
             throw try mismatch(place(), "bytes in base64")
         }
