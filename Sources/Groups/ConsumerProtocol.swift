@@ -21,8 +21,8 @@ enum ConsumerProtocol {
 
         /// - Throws: `CORRUPT_MESSAGE`.
         init(_ bytes: [UInt8]) throws(Failure) {
-            var reader = BigEndianReader(bytes)
-            let version = try reader.read(Int16.self)
+            var reader = KafkaFieldReader(bytes)
+            let version = try reader.readInt16()
             for _ in 0..<(try reader.readTopicCount(minSize: 2)) {
                 topics.append(try reader.readTopicName())
             }
@@ -30,7 +30,7 @@ enum ConsumerProtocol {
             guard version >= 1, !reader.isAtEnd else { return }
             owned = try reader.readPartitions()
             guard version >= 3, !reader.isAtEnd else { return }
-            _ = try reader.read(Int32.self)
+            _ = try reader.readInt32()
             rack = try reader.readOptionalString()
         }
     }
@@ -39,16 +39,16 @@ enum ConsumerProtocol {
     static func assignment(_ bytes: [UInt8]) throws(Failure) -> [Partitions] {
         // A member that was assigned nothing may have got no bytes at all.
         guard !bytes.isEmpty else { return [] }
-        var reader = BigEndianReader(bytes)
-        _ = try reader.read(Int16.self)
+        var reader = KafkaFieldReader(bytes)
+        _ = try reader.readInt16()
         return try reader.readPartitions()
     }
 
     /// The subscription of a member that says nothing of what it has.
     static func encoded(topics: [String]) -> [UInt8] {
-        var writer = BigEndianWriter()
+        var writer = KafkaFieldWriter()
         writer.write(Int16(0))
-        writer.write(Int32(clamping: topics.count))
+        writer.writeCount(topics.count)
         for topic in topics { writer.write(topic) }
         // No data of the assignor's own.
         writer.write(Int32(-1))
@@ -56,12 +56,12 @@ enum ConsumerProtocol {
     }
 
     static func encoded(assignment: [Partitions]) -> [UInt8] {
-        var writer = BigEndianWriter()
+        var writer = KafkaFieldWriter()
         writer.write(Int16(0))
-        writer.write(Int32(clamping: assignment.count))
+        writer.writeCount(assignment.count)
         for partitions in assignment {
             writer.write(partitions.topic)
-            writer.write(Int32(clamping: partitions.numbers.count))
+            writer.writeCount(partitions.numbers.count)
             for number in partitions.numbers { writer.write(number) }
         }
         // No data of the assignor's own.
@@ -70,7 +70,7 @@ enum ConsumerProtocol {
     }
 }
 
-extension BigEndianReader {
+extension KafkaFieldReader {
     /// A request carries these lists as opaque bytes, so they get its limits only here (X3).
     fileprivate mutating func readTopicCount(minSize: Int) throws(Failure) -> Int {
         let count = try readCount(minSize: minSize)
@@ -93,7 +93,7 @@ extension BigEndianReader {
         for _ in 0..<(try readTopicCount(minSize: 6)) {
             var partitions = ConsumerProtocol.Partitions(topic: try readTopicName(), numbers: [])
             for _ in 0..<(try readCount(minSize: 4)) {
-                partitions.numbers.append(try read(Int32.self))
+                partitions.numbers.append(try readInt32())
             }
             all.append(partitions)
         }

@@ -18,11 +18,11 @@ private let offsetValueVersion: Int16 = 3
 
 extension GroupRecord {
     package func encoded() -> StoredRecord {
-        var key = BigEndianWriter()
+        var key = KafkaFieldWriter()
         switch self {
         case .offset(let group, let committed):
             key.writeOffsetKey(group, committed.topicName, committed.partition.partition)
-            var value = BigEndianWriter()
+            var value = KafkaFieldWriter()
             value.write(offsetValueVersion)
             value.write(committed.offset.rawValue)
             value.write((committed.leaderEpoch ?? .none).rawValue)
@@ -59,13 +59,13 @@ extension GroupRecord {
     ///
     /// - Throws: `CORRUPT_MESSAGE` for anything that `encoded` can't have made.
     package init?(_ encoded: StoredRecord) throws(Failure) {
-        var key = BigEndianReader(encoded.key)
+        var key = KafkaFieldReader(encoded.key)
         let record: GroupRecord
-        switch try key.read(Int16.self) {
+        switch try key.readInt16() {
         case KeyKind.offset:
             let group = try key.readString()
             let topicName = try key.readString()
-            let partition = try key.read(Int32.self)
+            let partition = try key.readInt32()
             if let value = encoded.value {
                 guard let topic = encoded.topicID else {
                     throw Failure(.corruptMessage, "a committed offset has no topic id")
@@ -80,7 +80,7 @@ extension GroupRecord {
             }
         case KeyKind.pending:
             record = .pending(
-                group: try key.readString(), producerID: try key.read(Int64.self),
+                group: try key.readString(), producerID: try key.readInt64(),
                 try encoded.value.map { value throws(Failure) in
                     try PendingOffsets(try WirePendingOffsetsValue(storedBytes: value))
                 })
@@ -111,7 +111,7 @@ extension GroupRecord {
     }
 }
 
-extension BigEndianWriter {
+extension KafkaFieldWriter {
     fileprivate mutating func writeOffsetKey(_ group: String, _ topic: String, _ partition: Int32) {
         write(KeyKind.offset)
         write(group)
@@ -130,15 +130,15 @@ extension CommittedOffset {
     fileprivate init(
         _ bytes: [UInt8], topicName: String, partition: TopicPartition
     ) throws(Failure) {
-        var value = BigEndianReader(bytes)
-        let version = try value.read(Int16.self)
+        var value = KafkaFieldReader(bytes)
+        let version = try value.readInt16()
         guard version == offsetValueVersion else {
             throw Failure(.corruptMessage, "a committed offset has the unknown form \(version)")
         }
-        let offset = Offset(try value.read(Int64.self))
-        let leaderEpoch = LeaderEpoch(try value.read(Int32.self))
+        let offset = Offset(try value.readInt64())
+        let leaderEpoch = LeaderEpoch(try value.readInt32())
         let metadata = try value.readString()
-        let committedAt = try value.read(Int64.self)
+        let committedAt = try value.readInt64()
         guard value.isAtEnd, offset >= 0, leaderEpoch >= .none else {
             throw Failure(.corruptMessage, "a committed offset makes no sense")
         }

@@ -57,7 +57,7 @@ let package = Package(
         .target(
             name: "Quorum", dependencies: ["Essentials", "Records", "Storage", "Raft", nioCore],
             sources: [
-                "Files/BatchFile.swift", "Files/CompactBytes.swift", "Files/ControlRecord.swift",
+                "Files/BatchFile.swift", "Files/ControlRecord.swift",
                 "QuorumError.swift", "Files/SnapshotFile.swift", "Files/SnapshotReader.swift",
                 "Files/SnapshotWriter.swift",
             ], swiftSettings: settings),

@@ -47,53 +47,49 @@ enum ControlRecord: Hashable, Sendable {
             self = .other(type: type)
             return
         }
-        var reader = CompactReader(value ?? ByteBuffer())
-        guard let version: Int16 = reader.integer(), version >= 0,
-            let record = Self.read(kind, from: &reader), reader.skipTags(),
-            reader.remaining == 0
+        var reader = KafkaFieldReader(Array(buffer: value ?? ByteBuffer()), isFlexible: true)
+        guard let version = try? reader.readInt16(), version >= 0,
+            let record = try? Self.read(kind, from: &reader),
+            (try? reader.skipTaggedFields()) != nil, reader.isAtEnd
         else {
             throw Malformed(description: "a control record of type \(type) is malformed")
         }
         self = record
     }
 
-    private static func read(_ kind: Kind, from reader: inout CompactReader) -> ControlRecord? {
+    private static func read(
+        _ kind: Kind, from reader: inout KafkaFieldReader
+    ) throws(Failure) -> ControlRecord? {
         switch kind {
         case .leaderChange:
-            guard let leader: Int32 = reader.integer(), let voters = ids(&reader),
-                let granting = ids(&reader)
-            else { return nil }
-            return .leaderChange(
-                leader: NodeID(leader), voters: voters, grantingVoters: granting)
-        case .snapshotHeader:
-            guard let timestamp: Int64 = reader.integer() else { return nil }
-            return .snapshotHeader(lastContainedTimestamp: timestamp)
-        case .snapshotFooter:
-            return .snapshotFooter
-        case .voters:
-            return voters(&reader).map { .voters($0) }
+            .leaderChange(
+                leader: NodeID(try reader.readInt32()), voters: try ids(&reader),
+                grantingVoters: try ids(&reader))
+        case .snapshotHeader: .snapshotHeader(lastContainedTimestamp: try reader.readInt64())
+        case .snapshotFooter: .snapshotFooter
+        case .voters: try voters(&reader).map { .voters($0) }
         }
     }
 
-    private static func ids(_ reader: inout CompactReader) -> [NodeID]? {
-        guard let count = reader.count(limit: maxVoters, minimum: 5) else { return nil }
+    private static func ids(_ reader: inout KafkaFieldReader) throws(Failure) -> [NodeID] {
         var ids: [NodeID] = []
-        for _ in 0..<count {
-            guard let id: Int32 = reader.integer(), reader.skipTags() else { return nil }
-            ids.append(NodeID(id))
+        for _ in 0..<(try reader.readCount(minSize: 5, limit: maxVoters)) {
+            ids.append(NodeID(try reader.readInt32()))
+            try reader.skipTaggedFields()
         }
         return ids
     }
 
-    private static func voters(_ reader: inout CompactReader) -> VoterSet? {
-        // An id, a directory, a count, two versions and two ends of tags.
-        guard let count = reader.count(limit: maxVoters, minimum: 27) else { return nil }
+    private static func voters(_ reader: inout KafkaFieldReader) throws(Failure) -> VoterSet? {
         var voters: [Voter] = []
-        for _ in 0..<count {
-            guard let id: Int32 = reader.integer(), id >= 0, let directory = reader.directory(),
-                let endpoint = endpoint(&reader), let _: Int16 = reader.integer(),
-                let _: Int16 = reader.integer(), reader.skipTags(), reader.skipTags()
-            else { return nil }
+        // An id, a directory, a count, two versions and two ends of tags.
+        for _ in 0..<(try reader.readCount(minSize: 27, limit: maxVoters)) {
+            let (id, directory) = (try reader.readInt32(), try reader.readID())
+            guard id >= 0, let endpoint = try endpoint(&reader) else { return nil }
+            // The range of supported versions, which is a structure of its own.
+            _ = (try reader.readInt16(), try reader.readInt16())
+            try reader.skipTaggedFields()
+            try reader.skipTaggedFields()
             voters.append(
                 Voter(
                     id: NodeID(id), directory: directory == .zero ? nil : directory,
@@ -102,17 +98,16 @@ enum ControlRecord: Hashable, Sendable {
         return VoterSet(voters)
     }
 
-    /// The endpoint for controllers, or else the first.
-    private static func endpoint(_ reader: inout CompactReader) -> (host: String, port: Int)? {
-        guard let count = reader.count(limit: maxEndpoints, minimum: 5), count > 0 else {
-            return nil
-        }
+    /// The endpoint for controllers, or else the first; `nil` if there is none.
+    private static func endpoint(
+        _ reader: inout KafkaFieldReader
+    ) throws(Failure) -> (host: String, port: Int)? {
         var chosen: (name: String, host: String, port: Int)?
-        for _ in 0..<count {
-            guard let name = reader.string(limit: 255),
-                let host = reader.string(limit: maxHostBytes),
-                let port: UInt16 = reader.integer(), reader.skipTags()
-            else { return nil }
+        for _ in 0..<(try reader.readCount(minSize: 5, limit: maxEndpoints)) {
+            let name = try reader.readString(maxBytes: 255)
+            let host = try reader.readString(maxBytes: maxHostBytes)
+            let port = UInt16(bitPattern: try reader.readInt16())
+            try reader.skipTaggedFields()
             if chosen == nil || (name == listenerName && chosen?.name != listenerName) {
                 chosen = (name, host, Int(port))
             }
@@ -138,42 +133,42 @@ enum ControlRecord: Hashable, Sendable {
     }
 
     var value: ByteBuffer {
-        var value = ByteBuffer()
-        value.writeInteger(Int16(0))
+        var value = KafkaFieldWriter(isFlexible: true)
+        value.write(Int16(0))
         switch self {
         case .leaderChange(let leader, let voters, let grantingVoters):
-            value.writeInteger(leader.rawValue)
+            value.write(leader.rawValue)
             for ids in [voters, grantingVoters] {
-                value.writeCompact(ids.count + 1)
+                value.writeCount(ids.count)
                 for id in ids {
-                    value.writeInteger(id.rawValue)
-                    value.writeNoTags()
+                    value.write(id.rawValue)
+                    value.writeEmptyTaggedFields()
                 }
             }
         case .snapshotHeader(let timestamp):
-            value.writeInteger(timestamp)
+            value.write(timestamp)
         case .snapshotFooter, .other:
             break
         case .voters(let set):
-            value.writeCompact(set.voters.count + 1)
+            value.writeCount(set.voters.count)
             for voter in set.voters { Self.write(voter, to: &value) }
         }
-        value.writeNoTags()
-        return value
+        value.writeEmptyTaggedFields()
+        return ByteBuffer(bytes: value.bytes)
     }
 
-    private static func write(_ voter: Voter, to value: inout ByteBuffer) {
-        value.writeInteger(voter.id.rawValue)
-        value.writeBytes((voter.directory ?? .zero).bytes)
-        value.writeCompact(2)
-        value.writeCompact(listenerName)
-        value.writeCompact(voter.host)
-        value.writeInteger(UInt16(clamping: voter.port))
-        value.writeNoTags()
-        value.writeInteger(supportedVersions.lowerBound)
-        value.writeInteger(supportedVersions.upperBound)
-        value.writeNoTags()
-        value.writeNoTags()
+    private static func write(_ voter: Voter, to value: inout KafkaFieldWriter) {
+        value.write(voter.id.rawValue)
+        value.write(voter.directory ?? UniqueID.zero)
+        value.writeCount(1)
+        value.write(listenerName)
+        value.write(voter.host)
+        value.write(UInt16(clamping: voter.port))
+        value.writeEmptyTaggedFields()
+        value.write(supportedVersions.lowerBound)
+        value.write(supportedVersions.upperBound)
+        value.writeEmptyTaggedFields()
+        value.writeEmptyTaggedFields()
     }
 
     /// A control batch of this record alone.

@@ -75,7 +75,7 @@ extension SimulatedClient {
         report = nil
         let call = nextCall()
         round = .joining(call: call, sentAt: now)
-        var metadata = BigEndianWriter()
+        var metadata = KafkaFieldWriter()
         metadata.write(Int16(0))
         joinedNames = subscribedNames
         metadata.write(Int32(joinedNames.count))
