@@ -1,3 +1,4 @@
+package import Essentials
 internal import Protocol
 
 extension Admin {
@@ -6,10 +7,23 @@ extension Admin {
     /// - Returns: the problems of each node that responded to the broker, by node id.
     package func problemsOfNodes(
         reachedBy broker: BrokerAddress
-    ) async throws(MillraceError) -> [Int32: [String]] {
+    ) async throws(MillraceError) -> [Int32: [HealthFinding]] {
         let response: WireDescribeHealthResponse = try await core.callAddress(
             broker, Self.service + "DescribeHealth", WireDescribeHealthRequest(),
             timeout: .seconds(5))
-        return Dictionary(response.nodes.filter(\.reachable).map { ($0.id, $0.problems) }) { $1 }
+        let nodes = response.nodes.filter(\.reachable)
+        return Dictionary(nodes.map { ($0.id, .init($0.findings, problems: $0.problems)) }) { $1 }
+    }
+}
+
+extension [HealthFinding] {
+    /// Decodes a node's findings; release 0.9.0 sends only `problems`.
+    init(_ findings: [WireHealthFinding], problems: [String]) {
+        self = findings.map {
+            HealthFinding(
+                $0.text, isNote: $0.isNote,
+                unavailableNode: $0.hasUnavailableNodeID ? NodeID($0.unavailableNodeID) : nil)
+        }
+        if isEmpty { self = problems.map { HealthFinding(legacyText: $0) } }
     }
 }

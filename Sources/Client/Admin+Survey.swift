@@ -75,6 +75,7 @@ extension NodeReport {
                     address: BrokerAddress(host: voter.host, port: Int(voter.port)),
                     heardMs: voter.hasHeardMs ? voter.heardMs : nil)
             }, brokers: answer.brokers.map(NodeDescription.init),
-            metadataOffset: answer.metadataOffset, problems: answer.problems)
+            metadataOffset: answer.metadataOffset, problems: answer.problems,
+            findings: .init(answer.findings, problems: answer.problems))
     }
 }

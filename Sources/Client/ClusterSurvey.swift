@@ -1,3 +1,5 @@
+package import Essentials
+
 /// What one node says of itself and of the cluster, whether or not a controller leads.
 public struct NodeReport: Sendable, Hashable {
     /// A voter of the metadata quorum, as the node knows it.
@@ -35,6 +37,8 @@ public struct NodeReport: Sendable, Hashable {
     public var metadataOffset: Int64
     /// What its operator should repair, each in a sentence.
     public var problems: [String]
+    /// The same as `problems`, classified.
+    package var findings: [HealthFinding] = []
 
     /// The other voters that the node has heard from lately.
     public var heardVoters: [Int32] {

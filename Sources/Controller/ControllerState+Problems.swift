@@ -5,20 +5,22 @@ internal import Metadata
 /// What only the active controller knows to be wrong, for `millrace cluster health`.
 extension ControllerState {
     /// Each finding is a sentence that names its subject and the next step.
-    package func problems(now: MonotonicTime) -> [String] {
-        brokerProblems(now: now) + internalTopicProblems + reassignmentProblems + limitProblems
+    package func problems(now: MonotonicTime) -> [HealthFinding] {
+        let others = internalTopicProblems + reassignmentProblems + limitProblems
+        return brokerProblems(now: now) + others.map { HealthFinding($0) }
     }
 
     /// A broker with a stalled loop may be unable to respond to anything, so the controller reports it.
-    private func brokerProblems(now: MonotonicTime) -> [String] {
-        image.brokers.values.sorted { $0.id < $1.id }.compactMap { broker -> String? in
+    private func brokerProblems(now: MonotonicTime) -> [HealthFinding] {
+        image.brokers.values.sorted { $0.id < $1.id }.compactMap { broker -> HealthFinding? in
             guard hasValidSession(broker.id, at: now) else { return nil }
             if readiness.report(of: broker)?.hasStalledLoop == true {
-                return "broker \(broker.id) is fenced because a data event loop makes no progress; "
-                    + "check its log and its disks, and restart it"
+                return HealthFinding(
+                    "broker \(broker.id) is fenced because a data event loop makes no progress; "
+                        + "check its log and its disks, and restart it", unavailableNode: broker.id)
             }
             guard broker.isActive, readiness.isUnreachable(broker.id) else { return nil }
-            return readiness.reason(broker.id, in: image)
+            return HealthFinding(readiness.reason(broker.id, in: image))
         }
     }
 

@@ -844,6 +844,9 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   /// Brokers only: its log directories.
   package var disks: [WireDiskDescription] = []
 
+  /// The same as `problems`, with fields for programs. Release 0.9.0 does not send it.
+  package var findings: [WireHealthFinding] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -851,6 +854,35 @@ package nonisolated struct WireDescribeNodeResponse: Sendable {
   fileprivate var _id: Int32? = nil
   fileprivate var _quorum: WireQuorumView? = nil
   fileprivate var _metadataOffset: Int64? = nil
+}
+
+/// Something that a node reports to its operator.
+package nonisolated struct WireHealthFinding: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// For people; the wording may change in any release.
+  package var text: String = String()
+
+  /// The finding is only informational, because there is nothing left to fix.
+  package var isNote: Bool = false
+
+  /// The node that appears to be down for this reason although it is running.
+  package var unavailableNodeID: Int32 {
+    get {_unavailableNodeID ?? 0}
+    set {_unavailableNodeID = newValue}
+  }
+  /// Returns true if `unavailableNodeID` has been explicitly set.
+  package var hasUnavailableNodeID: Bool {self._unavailableNodeID != nil}
+  /// Clears the value of `unavailableNodeID`. Subsequent reads from it will return its default value.
+  package mutating func clearUnavailableNodeID() {self._unavailableNodeID = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _unavailableNodeID: Int32? = nil
 }
 
 package nonisolated struct WireDiskDescription: Sendable {
@@ -1035,6 +1067,9 @@ package nonisolated struct WireNodeHealth: Sendable {
   package var problems: [String] = []
 
   package var disks: [WireDiskDescription] = []
+
+  /// The same as `problems`, with fields for programs; empty if either node runs release 0.9.0.
+  package var findings: [WireHealthFinding] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -3400,7 +3435,7 @@ nonisolated extension WireDescribeNodeRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DescribeNodeResponse"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}id\0\u{1}role\0\u{1}version\0\u{1}quorum\0\u{1}brokers\0\u{3}metadata_offset\0\u{1}problems\0\u{1}disks\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}id\0\u{1}role\0\u{1}version\0\u{1}quorum\0\u{1}brokers\0\u{3}metadata_offset\0\u{1}problems\0\u{1}disks\0\u{1}findings\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3417,6 +3452,7 @@ nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProt
       case 7: try { try decoder.decodeSingularInt64Field(value: &self._metadataOffset) }()
       case 8: try { try decoder.decodeRepeatedStringField(value: &self.problems) }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.disks) }()
+      case 10: try { try decoder.decodeRepeatedMessageField(value: &self.findings) }()
       default: break
       }
     }
@@ -3454,6 +3490,9 @@ nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProt
     if !self.disks.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.disks, fieldNumber: 9)
     }
+    if !self.findings.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.findings, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3467,6 +3506,51 @@ nonisolated extension WireDescribeNodeResponse: SwiftProtobuf.Message, SwiftProt
     if lhs._metadataOffset != rhs._metadataOffset {return false}
     if lhs.problems != rhs.problems {return false}
     if lhs.disks != rhs.disks {return false}
+    if lhs.findings != rhs.findings {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireHealthFinding: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".HealthFinding"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}text\0\u{3}is_note\0\u{3}unavailable_node_id\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.text) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.isNote) }()
+      case 3: try { try decoder.decodeSingularInt32Field(value: &self._unavailableNodeID) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.text.isEmpty {
+      try visitor.visitSingularStringField(value: self.text, fieldNumber: 1)
+    }
+    if self.isNote != false {
+      try visitor.visitSingularBoolField(value: self.isNote, fieldNumber: 2)
+    }
+    try { if let v = self._unavailableNodeID {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 3)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireHealthFinding, rhs: WireHealthFinding) -> Bool {
+    if lhs.text != rhs.text {return false}
+    if lhs.isNote != rhs.isNote {return false}
+    if lhs._unavailableNodeID != rhs._unavailableNodeID {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3616,7 +3700,7 @@ nonisolated extension WireDescribeHealthResponse: SwiftProtobuf.Message, SwiftPr
 
 nonisolated extension WireNodeHealth: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".NodeHealth"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}role\0\u{1}reachable\0\u{1}version\0\u{3}safe_to_stop\0\u{3}unsafe_reason\0\u{1}problems\0\u{1}disks\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}role\0\u{1}reachable\0\u{1}version\0\u{3}safe_to_stop\0\u{3}unsafe_reason\0\u{1}problems\0\u{1}disks\0\u{1}findings\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3632,6 +3716,7 @@ nonisolated extension WireNodeHealth: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 6: try { try decoder.decodeSingularStringField(value: &self.unsafeReason) }()
       case 7: try { try decoder.decodeRepeatedStringField(value: &self.problems) }()
       case 8: try { try decoder.decodeRepeatedMessageField(value: &self.disks) }()
+      case 9: try { try decoder.decodeRepeatedMessageField(value: &self.findings) }()
       default: break
       }
     }
@@ -3666,6 +3751,9 @@ nonisolated extension WireNodeHealth: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if !self.disks.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.disks, fieldNumber: 8)
     }
+    if !self.findings.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.findings, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3678,6 +3766,7 @@ nonisolated extension WireNodeHealth: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.unsafeReason != rhs.unsafeReason {return false}
     if lhs.problems != rhs.problems {return false}
     if lhs.disks != rhs.disks {return false}
+    if lhs.findings != rhs.findings {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -48,23 +48,26 @@ package struct QuorumDescription: Sendable, Hashable {
 
 extension QuorumDescription.Leading {
     /// What is wrong with the voter set, each finding with the command that fixes it.
-    var problems: [String] {
-        var problems: [String] = []
+    var problems: [HealthFinding] {
+        var problems: [HealthFinding] = []
         for key in directoryMismatches {
             guard let voter = voters.first(where: { $0.id == key.id }), let host = voter.host,
                 let port = voter.port, let directory = key.directory
             else { continue }
             problems.append(
-                "controller \(key.id) runs with directory \(directory), but the voter is directory "
-                    + "\(voter.directory?.description ?? "unknown"), so it has no vote; if its disk was "
-                    + "replaced, run `millrace quorum add-voter "
-                    + "\(key.id)@\(Endpoint(host: host, port: port))/\(directory)`")
+                HealthFinding(
+                    "controller \(key.id) runs with directory \(directory), but the voter is directory "
+                        + "\(voter.directory?.description ?? "unknown"), so it has no vote; if its disk was "
+                        + "replaced, run `millrace quorum add-voter "
+                        + "\(key.id)@\(Endpoint(host: host, port: port))/\(directory)`",
+                    unavailableNode: key.id))
         }
         if voters.count.isMultiple(of: 2) {
             problems.append(
-                "the quorum has an even number of voters (\(voters.map(\.id).listed)), and tolerates no "
-                    + "more failures than with one fewer; add one with `millrace quorum add-voter`, or "
-                    + "remove one with `millrace quorum remove-voter`")
+                HealthFinding(
+                    "the quorum has an even number of voters (\(voters.map(\.id).listed)), and tolerates no "
+                        + "more failures than with one fewer; add one with `millrace quorum add-voter`, or "
+                        + "remove one with `millrace quorum remove-voter`"))
         }
         return problems
     }

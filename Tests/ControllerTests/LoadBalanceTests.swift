@@ -311,7 +311,7 @@ import Testing
         #expect(try reassign(2, to: [4, 2, 1], .pin) == nil)
         #expect(cluster.state.problems(now: cluster.now).isEmpty)
         cluster.kill(4)
-        let problem = try #require(cluster.state.problems(now: cluster.now).first)
+        let problem = try #require(cluster.state.problems(now: cluster.now).first).text
         #expect(problem.contains("(t-2) is stuck, as broker 4 is down"))
     }
 

@@ -33,7 +33,7 @@ struct PartitionLimitTests {
         }
     }
 
-    private var problems: [String] { cluster.state.problems(now: cluster.now) }
+    private var problems: [String] { cluster.state.problems(now: cluster.now).map(\.text) }
 
     @Test mutating func theClusterHasALimitThatGrowsWithItsBrokers() throws {
         #expect(refusal("a", 100) == nil)

@@ -26,7 +26,7 @@ struct ProbingCluster {
         try run(for: .seconds(12))
     }
 
-    var problems: [String] { cluster.state.problems(now: cluster.now) }
+    var problems: [String] { cluster.state.problems(now: cluster.now).map(\.text) }
 
     /// The ready brokers, as the first running broker knows them.
     var ready: [NodeID] { running.first.flatMap { received[$0] }?.readyBrokers.keys.sorted() ?? [] }

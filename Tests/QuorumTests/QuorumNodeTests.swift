@@ -323,7 +323,9 @@ import Testing
             for id in [2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
             let first = members[0]
             try await eventually("the corruption is found") {
-                try await first.node.onLoop { $0.problems.first { $0.contains("is damaged") } }
+                try await first.node.onLoop {
+                    $0.problems.map(\.text).first { $0.contains("is damaged") }
+                }
             }
             #expect(members[0].witness.account.records == [])
             disk.damagesReads = false

@@ -38,7 +38,7 @@ extension QuorumSnapshotTests {
             try flip("first", in: firstSegment, of: 1, cluster)
 
             members = try await startAll(cluster, [1, 2])
-            let problems = try await members[0].node.onLoop { $0.problems }
+            let problems = try await members[0].node.onLoop { $0.problems.map(\.text) }
             #expect(problems.first?.contains("does not vote") == true)
             #expect(!isQuarantined(1, cluster))
             members += try await startAll(cluster, [3])
@@ -80,7 +80,7 @@ extension QuorumSnapshotTests {
             try Data("garbage".utf8).write(
                 to: URL(filePath: "\(cluster.path(id))/\(AcknowledgedEnd.fileName)"))
             let alone = try await cluster.start(id, change: Self.often)
-            let problems = try await alone.node.onLoop { $0.problems }
+            let problems = try await alone.node.onLoop { $0.problems.map(\.text) }
             #expect(problems.first?.contains("lost") == true)
             await alone.stop()
         }

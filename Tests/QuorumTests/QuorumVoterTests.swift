@@ -181,13 +181,13 @@ import Testing
             // The new disk takes the place of the old one, which is named as a problem until then.
             let new = cluster.directory(of: wiped.id)
             let problem = try await eventually("the finding") {
-                try await leader.node.onLoop { $0.problems.first }
+                try await leader.node.onLoop { $0.problems.first?.text }
             }
             #expect(problem.contains("add-voter \(wiped.id)@\(cluster.endpoint(wiped.id))/\(new)"))
             #expect(try await leader.add(wiped.id, at: cluster.endpoint(wiped.id)) == [1, 2, 3])
             let directories = try await leader.node.onLoop { $0.voters.map(\.directory) }
             #expect(directories.contains(new) && !directories.contains(old))
-            #expect(try await leader.node.onLoop { $0.problems } == [])
+            #expect(try await leader.node.onLoop { $0.problems.map(\.text) } == [])
             for member in members { await member.stop() }
         }
     }
@@ -225,7 +225,7 @@ import Testing
                 try await leader.removeVoter(live.id, options: trial)
                     == [leader.id, dead.id].sorted())
             #expect(try await leader.removeVoter(dead.id) == [leader.id, live.id].sorted())
-            let problems = try await leader.node.onLoop { $0.problems }
+            let problems = try await leader.node.onLoop { $0.problems.map(\.text) }
             #expect(problems.count == 1 && problems[0].contains("even number of voters"))
             for member in [leader, live] { await member.stop() }
         }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Essentials
 import Millrace
 import Node
 
@@ -65,29 +66,31 @@ struct ClusterHealthCommand: AsyncParsableCommand {
     /// - Parameter down: Nodes that are known to be down, which the summary already lists.
     private static func problems(
         of nodes: [Millrace.NodeDescription], except down: [Int32], _ admin: Admin
-    ) async throws -> [String] {
+    ) async throws -> [HealthFinding] {
         let reports = try await admin.surveyNodes().reports
         // Probe through the healthiest broker: one with a stalled event loop would report all others as unreachable.
         let witness = reports.filter { $0.role == .broker && !down.contains($0.id) }
             .min { ($0.problems.count, $0.id) < ($1.problems.count, $1.id) }
-        var relayed: [Int32: [String]]?
+        var relayed: [Int32: [HealthFinding]]?
         if let witness { relayed = try? await admin.problemsOfNodes(reachedBy: witness.address) }
-        return nodes.flatMap { node -> [String] in
-            let own = reports.first { $0.id == node.id && $0.role == node.role }?.problems
+        return nodes.flatMap { node -> [HealthFinding] in
+            let own = reports.first { $0.id == node.id && $0.role == node.role }?.findings
             var problems = own ?? relayed?[node.id] ?? []
             let advice =
                 "check that it is running and reachable at the address shown by `millrace cluster`"
             if !down.contains(node.id) {
                 if let witness, let relayed, relayed[node.id] == nil {
-                    problems.append("it does not respond to broker \(witness.id); \(advice)")
+                    problems.append(
+                        HealthFinding("it does not respond to broker \(witness.id); \(advice)"))
                 } else if node.id == witness?.id, relayed == nil {
                     problems.append(
-                        "it did not report which nodes it can reach; run this command again")
+                        HealthFinding(
+                            "it did not report which nodes it can reach; run this command again"))
                 } else if own == nil, relayed == nil {
-                    problems.append("it does not respond; \(advice)")
+                    problems.append(HealthFinding("it does not respond; \(advice)"))
                 }
             }
-            return problems.map { "\(node.role.rawValue) \(node.id): \($0)" }
+            return problems.map { $0.reported(by: node.role.rawValue, node.id) }
         }
     }
 }

@@ -13,7 +13,7 @@ final class LostRecords: Sendable {
         var leaderEpoch: LeaderEpoch
         var offsets: Range<Offset>
 
-        /// How the notes of nodes begin that tell what nobody can mend, among those that tell what is wrong.
+        /// Must not change: release 0.9.0 recognizes informational findings by this prefix.
         static let notePrefix = "note: "
 
         var note: String {

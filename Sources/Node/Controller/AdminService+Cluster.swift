@@ -20,7 +20,7 @@ extension AdminService {
             clusterID: clusterID, id: local, quorum: quorum.view(), image: controller.committed,
             problems: quorum.problems
                 + (controller.leadership?.state.problems(now: SystemClock.now) ?? [])
-                + processProblems())
+                + processProblems().map { HealthFinding($0) })
     }
 
     func unregisterBroker(_ broker: NodeID, _ call: ServiceCall<Void>) {

@@ -14,7 +14,7 @@ protocol QuorumControl: AnyObject {
     /// What this node knows itself, leader or not.
     func view() -> QuorumView
     /// Findings about this controller and, on the leader, about the voter set.
-    var problems: [String] { get }
+    var problems: [HealthFinding] { get }
     func addVoter(
         id: NodeID, directory: DirectoryID?, host: String, port: Int, options: VoterChangeOptions,
         deadline: NIODeadline,

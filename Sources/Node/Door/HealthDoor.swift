@@ -122,9 +122,11 @@ struct HealthDoor: Sendable {
         facts.partitions = partitions.partitions
         facts.troubled = partitions.troubled
         facts.problems = nodes.flatMap { other in
-            (other.reachable
-                ? other.problems : ["it does not answer broker \(node.local); see whether it runs"])
-                .map { "\(other.role) \(other.id): \($0)" }
+            let findings =
+                other.reachable
+                ? [HealthFinding](other.findings, problems: other.problems)
+                : [HealthFinding("it does not answer broker \(node.local); see whether it runs")]
+            return findings.map { $0.reported(by: other.role, other.id) }
         }
         return HealthSummary(facts)
     }
@@ -154,9 +156,22 @@ extension WireNodeHealth {
         reachable = report != nil
         version = report?.version ?? ""
         problems = report?.problems ?? []
+        findings = report?.findings ?? []
         disks = report?.disks ?? []
         let safety = safety ?? .bad(reason: "no controller leads, so nothing would fail over")
         safeToStop = safety == .good
         if case .bad(let reason) = safety { unsafeReason = reason }
+    }
+}
+
+extension [HealthFinding] {
+    /// Decodes a node's findings; release 0.9.0 sends only `problems`.
+    fileprivate init(_ findings: [WireHealthFinding], problems: [String]) {
+        self = findings.map {
+            HealthFinding(
+                $0.text, isNote: $0.isNote,
+                unavailableNode: $0.hasUnavailableNodeID ? NodeID($0.unavailableNodeID) : nil)
+        }
+        if isEmpty { self = problems.map { HealthFinding(legacyText: $0) } }
     }
 }

@@ -25,7 +25,14 @@ extension WireDescribeNodeResponse {
         quorum = WireQuorumView(description.quorum)
         brokers = description.image.brokerDescriptions
         metadataOffset = description.image.nextOffset.rawValue
-        problems = description.problems
+        problems = description.problems.map(\.text)
+        findings = description.problems.map { finding in
+            var wire = WireHealthFinding()
+            wire.text = finding.text
+            wire.isNote = finding.isNote
+            if let node = finding.unavailableNode { wire.unavailableNodeID = node.rawValue }
+            return wire
+        }
         disks = description.disks.map { disk in
             var wire = WireDiskDescription()
             wire.path = disk.path

@@ -1,4 +1,4 @@
-import Essentials
+package import Essentials
 
 /// The most important thing to say of a cluster.
 package struct HealthSummary: Sendable, Equatable {
@@ -16,7 +16,7 @@ package struct HealthSummary: Sendable, Equatable {
         /// The partitions with fewer in-sync replicas than they should have.
         package var troubled: [Trouble] = []
         /// What nodes say is wrong with them, and notes on what nobody can mend.
-        package var problems: [String] = []
+        package var problems: [HealthFinding] = []
 
         package init() {}
     }
@@ -49,19 +49,18 @@ package struct HealthSummary: Sendable, Equatable {
 
     /// - Parameter listsProblems: whether the caller shows `problems` too, so that the sentence need not refer to them.
     package init(_ facts: Facts, listsProblems: Bool = false) {
-        let notes = facts.problems.filter { $0.contains(": note: ") }
-        let problems = facts.problems.filter { !$0.contains(": note: ") }
-        let note = notes.first.map { ". \($0)" } ?? ""
+        let problems = facts.problems.filter { !$0.isNote }.map(\.text)
+        let note = facts.problems.first(where: \.isNote).map { ". \($0.text)" } ?? ""
         let (down, silentVoters, troubled) = (
             facts.fencedBrokers, facts.silentVoters, facts.troubled
         )
         // Such a node runs, with a new disk or a stalled event loop, so starting it is the wrong advice.
-        let brokerCause = problems.first { problem in
-            down.contains { problem.contains("broker \($0) is fenced ") }
+        func cause(ofAny nodes: [Int32]) -> String? {
+            facts.problems.first { finding in
+                nodes.contains { NodeID($0) == finding.unavailableNode }
+            }?.text
         }
-        let voterCause = problems.first { problem in
-            silentVoters.contains { problem.contains("controller \($0) runs ") }
-        }
+        let (brokerCause, voterCause) = (cause(ofAny: down), cause(ofAny: silentVoters))
         let start = brokerCause ?? (down.isEmpty ? nil : "start \(Self.names("broker", down))")
         let offline = troubled.filter(\.isOffline)
         let refusing = troubled.filter(\.isUnderMinISR)

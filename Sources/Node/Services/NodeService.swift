@@ -24,7 +24,8 @@ struct NodeService: Sendable {
         try authorizer.require(.describeCluster, of: caller)
         return NodeDescription(
             clusterID: clusterID, id: local, quorum: try await quorum(), image: metadata.current,
-            problems: try await checks.problems() + problems, disks: try await disks())
+            problems: try await (checks.problems() + problems).map { HealthFinding($0) } + notes,
+            disks: try await disks())
     }
 
     /// Whether `broker` may be stopped, by this broker's metadata and the readiness that it was last sent.
@@ -46,8 +47,7 @@ struct NodeService: Sendable {
         } + replicas.disks.unusable.map { DiskDescription(path: $0.path, error: "\($0.reason)") }
     }
 
-    /// What its operator should know and mend, each in a sentence that names the place; at the end, as notes, what
-    /// nobody can mend any more.
+    /// What the operator should fix, each in a sentence that names the place.
     ///
     /// `millrace cluster` shows them below the table of nodes.
     private var problems: [String] {
@@ -68,7 +68,10 @@ struct NodeService: Sendable {
         return findings + replicas.environment.unreadableLogs.findings + queues.problems
             + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }
             + setAside + replicas.stalls + measures.problems
-            + replicas.environment.lostRecords.notes
+    }
+
+    private var notes: [HealthFinding] {
+        replicas.environment.lostRecords.notes.map { HealthFinding($0, isNote: true) }
     }
 }
 
@@ -79,7 +82,7 @@ struct NodeDescription: Sendable {
     var quorum: QuorumView
     /// The metadata that it acts on.
     var image: MetadataImage
-    var problems: [String]
+    var problems: [HealthFinding]
     var disks: [DiskDescription] = []
 }
 

@@ -25,17 +25,18 @@ extension QuorumNode {
     }
 
     /// What an operator should know about this controller's part in the quorum, each with the next step.
-    package var problems: [String] {
+    package var problems: [HealthFinding] {
         eventLoop.preconditionInEventLoop()
-        if case .corrupt(let corrupt) = phase { return [corrupt.problem] }
+        if case .corrupt(let corrupt) = phase { return [HealthFinding(corrupt.problem)] }
         guard let running else { return [] }
         if let reason = standstill.reason(running.raft, now: now) {
-            return ["no controller can be elected: \(reason)"]
+            return [HealthFinding("no controller can be elected: \(reason)")]
         }
         if running.raft.lostEnd != nil {
             return [
-                "it is fetching metadata that it had lost, and cannot vote yet; keep the other "
-                    + "controllers running, and watch `millrace quorum replication`"
+                HealthFinding(
+                    "it is fetching metadata that it had lost, and cannot vote yet; keep the other "
+                        + "controllers running, and watch `millrace quorum replication`")
             ]
         }
         return describe().leading?.problems ?? []
