@@ -142,8 +142,6 @@ struct Accumulator {
         numbers[topic].map { topics[$0].queues.count }
     }
 
-    var topicNames: [String] { topics.map(\.name) }
-
     func name(of lane: Lane) -> String { topics[lane.topic].name }
 
     /// Adds a topic, or partitions that a known one has grown by.

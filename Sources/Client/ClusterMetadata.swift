@@ -17,7 +17,6 @@ struct ClusterMetadata: Sendable {
         var partitions: [Partition]
     }
 
-    private(set) var clusterID = ""
     private(set) var brokers: [NodeID: BrokerAddress] = [:]
     private(set) var racks: [NodeID: String] = [:]
     private(set) var topics: [String: Topic] = [:]
@@ -34,7 +33,6 @@ struct ClusterMetadata: Sendable {
     /// but leaders with an older epoch.
     mutating func merge(_ answer: WireMetadataResponse) {
         let isConfirmed = answer.unconfirmedMs == 0
-        clusterID = answer.clusterID
         var live: [NodeID: BrokerAddress] = [:]
         for broker in answer.brokers where broker.hasID && (1...65535).contains(broker.port) {
             live[NodeID(broker.id)] = BrokerAddress(host: broker.host, port: Int(broker.port))
@@ -120,12 +118,5 @@ struct ClusterMetadata: Sendable {
             leader: leader.id, leaderEpoch: leader.epoch, isr: known.isr)
         brokers[leader.id] = BrokerAddress(host: leader.host, port: leader.port)
         return true
-    }
-
-    /// Forgets a topic, so that its next description is taken as new.
-    mutating func forget(_ topic: String) {
-        topics[topic] = nil
-        topicErrors[topic] = nil
-        denials[topic] = nil
     }
 }

@@ -65,7 +65,7 @@ extension GroupMembership {
     private func committed(_ result: Result<WireCommitOffsetsResponse, Failure>) {
         switch result {
         case .success(let answer):
-            for outcome in commits.answered(answer.errors) { outcome.tell() }
+            for outcome in commits.answered(answer.results.errors) { outcome.tell() }
             sendCommits()
         case .failure(let error) where CoordinatorFault(error) == .permanent:
             for outcome in commits.refused(MillraceError(error)) { outcome.tell() }
@@ -148,18 +148,5 @@ extension WireOffsetCommit {
         self.offset = offset.offset
         if let epoch = offset.leaderEpoch { leaderEpoch = epoch }
         metadata = offset.metadata
-    }
-}
-
-extension WireCommitOffsetsResponse {
-    /// Why partitions were refused.
-    var errors: [TopicPartition: MillraceError] {
-        var errors: [TopicPartition: MillraceError] = [:]
-        for result in results where !result.error.isEmpty {
-            let name = TopicPartition(topic: result.topic, partition: result.partition)
-            errors[name] = MillraceError(
-                ErrorCode(name: result.error) ?? .unknownServerError, result.message)
-        }
-        return errors
     }
 }

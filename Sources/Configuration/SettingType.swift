@@ -1,3 +1,5 @@
+internal import Essentials
+
 /// How the values of a setting are written as text, and read.
 struct SettingType<Value: Sendable>: Sendable {
     let form: ValueForm
@@ -82,16 +84,5 @@ extension SettingType {
         write: @escaping @Sendable (Value) -> String?
     ) -> Self {
         Self(form: .text(description), read: read, write: write)
-    }
-}
-
-extension Duration {
-    /// The whole milliseconds in this duration, also of one that is too long for a count of nanoseconds.
-    fileprivate var wholeMilliseconds: Int64 {
-        let (seconds, attoseconds) = components
-        let (milliseconds, isTooLong) = seconds.multipliedReportingOverflow(by: 1_000)
-        let (sum, isAboveAll) = milliseconds.addingReportingOverflow(
-            attoseconds / 1_000_000_000_000_000)
-        return isTooLong || isAboveAll ? (seconds < 0 ? .min : .max) : sum
     }
 }

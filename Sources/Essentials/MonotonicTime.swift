@@ -48,4 +48,13 @@ extension Duration {
 
     /// The whole milliseconds in this duration.
     package var milliseconds: Int64 { nanoseconds / 1_000_000 }
+
+    /// The whole milliseconds in this duration, also of one that is too long for a count of nanoseconds.
+    package var wholeMilliseconds: Int64 {
+        let (seconds, attoseconds) = components
+        let (milliseconds, isTooLong) = seconds.multipliedReportingOverflow(by: 1_000)
+        let (sum, isAboveAll) = milliseconds.addingReportingOverflow(
+            attoseconds / 1_000_000_000_000_000)
+        return isTooLong || isAboveAll ? (seconds < 0 ? .min : .max) : sum
+    }
 }

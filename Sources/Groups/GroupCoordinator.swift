@@ -31,8 +31,6 @@ package struct GroupCoordinator: Sendable {
     var pendingAccounts: StateAccounts
     private var stored: [String: StoredGroup] = [:]
 
-    package var settings: GroupSettings { context.settings }
-
     /// - Parameters:
     ///   - quota: limits the groups with their members and offsets.
     ///   - transactionQuota: limits the offsets of open transactions.

@@ -7,8 +7,6 @@ package struct AbortedRecords: Sendable {
 
     package init() {}
 
-    package var isEmpty: Bool { ranges.isEmpty }
-
     package mutating func add(producerID: Int64, from first: Offset, to marker: Offset) {
         // These offsets come from the network, and need not make sense.
         guard first <= marker else { return }

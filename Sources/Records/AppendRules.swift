@@ -58,7 +58,7 @@ package struct AppendRules: Sendable, Hashable {
             }
             var decompressed: ByteBuffer?
             var latest = header.maxTimestamp
-            try batch.withBytes { bytes throws(RecordError) in
+            try batch.withUnsafeReadableBytes { bytes throws(RecordError) in
                 try header.checkCRC(bytes)
                 try checkClientFields(header)
                 let records = UnsafeRawBufferPointer(rebasing: bytes[RecordBatchHeader.size...])
@@ -68,7 +68,7 @@ package struct AppendRules: Sendable, Hashable {
                 }
                 let output = try decompress(records, codec, after: decompressedBytes)
                 decompressedBytes += output.readableBytes
-                try output.withBytes { records throws(RecordError) in
+                try output.withUnsafeReadableBytes { records throws(RecordError) in
                     latest = try checkRecords(of: header, in: records)
                 }
                 decompressed = output

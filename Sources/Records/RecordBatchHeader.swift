@@ -103,7 +103,7 @@ package struct RecordBatchHeader: Hashable, Sendable {
     /// The fields are within their bounds afterwards; the checksum has not been looked at.
     package init(_ buffer: ByteBuffer, at index: Int) throws(RecordError) {
         let start = index - buffer.readerIndex
-        self = try buffer.withBytes { bytes throws(RecordError) in
+        self = try buffer.withUnsafeReadableBytes { bytes throws(RecordError) in
             guard start >= 0, start <= bytes.count else {
                 throw .incomplete(needed: Self.size, available: 0)
             }
@@ -234,21 +234,5 @@ extension UnsafeRawBufferPointer {
     @inline(__always)
     func integer<T: FixedWidthInteger>(at index: Int, as type: T.Type = T.self) -> T {
         T(bigEndian: loadUnaligned(fromByteOffset: index, as: T.self))
-    }
-}
-
-extension ByteBuffer {
-    /// `withUnsafeReadableBytes` with a typed error.
-    @inline(__always)
-    func withBytes<T>(
-        _ body: (UnsafeRawBufferPointer) throws(RecordError) -> T
-    ) throws(RecordError) -> T {
-        try withUnsafeReadableBytes { bytes -> Result<T, RecordError> in
-            do throws(RecordError) {
-                return .success(try body(bytes))
-            } catch {
-                return .failure(error)
-            }
-        }.get()
     }
 }

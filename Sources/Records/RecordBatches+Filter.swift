@@ -28,7 +28,7 @@ extension RecordBatches {
         of batch: ByteBuffer, _ header: RecordBatchHeader,
         _ body: (RecordSummary) -> Bool
     ) throws(RecordError) {
-        try records(of: batch, header).withBytes { bytes throws(RecordError) in
+        try records(of: batch, header).withUnsafeReadableBytes { bytes throws(RecordError) in
             var cursor = ByteCursor(bytes)
             for index in 0..<Int(header.recordCount) {
                 let (summary, _) = try summary(of: bytes, &cursor, index, header)
@@ -52,7 +52,7 @@ extension RecordBatches {
     ) throws(RecordError) -> FilteredBatch {
         let marksPurge = deleteHorizon == RecordBatchHeader.purgedHorizon && !header.isPurged
         let horizon = header.deleteHorizon == nil || marksPurge ? deleteHorizon : nil
-        return try records(of: batch, header).withBytes { bytes throws(RecordError) in
+        return try records(of: batch, header).withUnsafeReadableBytes { bytes throws(RecordError) in
             var kept: [(layout: RecordLayout, range: Range<Int>)] = []
             var needsHorizon = marksPurge
             var maxTimestamp = Int64(-1)
@@ -136,7 +136,9 @@ extension RecordBatches {
         guard let header = try? RecordBatchHeader(batches, at: batches.readerIndex),
             header.isPlaceholder, header.baseOffset < offset, header.nextOffset > offset,
             let bytes = batches.getSlice(at: batches.readerIndex, length: header.totalSize),
-            (try? bytes.withBytes { (bytes) throws(RecordError) in try header.checkCRC(bytes) })
+            (try? bytes.withUnsafeReadableBytes { (bytes) throws(RecordError) in
+                try header.checkCRC(bytes)
+            })
                 != nil
         else { return batches }
         var (trimmed, _) = placeholder(
@@ -161,7 +163,9 @@ extension RecordBatches {
         guard let codec = header.compression, codec != .none, header.recordCount > 0 else {
             return stored
         }
-        return try stored.withBytes { bytes throws(RecordError) in try codec.decompress(bytes) }
+        return try stored.withUnsafeReadableBytes { bytes throws(RecordError) in
+            try codec.decompress(bytes)
+        }
     }
 
     @inline(__always)

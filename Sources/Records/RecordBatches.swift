@@ -4,7 +4,7 @@ package import NIOCore
 package enum RecordBatches {
     /// The headers of the whole batches that `buffer` consists of, checksums checked.
     package static func headers(of buffer: ByteBuffer) throws(RecordError) -> [RecordBatchHeader] {
-        try buffer.withBytes { bytes throws(RecordError) in
+        try buffer.withUnsafeReadableBytes { bytes throws(RecordError) in
             var headers: [RecordBatchHeader] = []
             var start = 0
             while start < bytes.count {

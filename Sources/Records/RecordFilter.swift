@@ -98,7 +98,7 @@ package struct RecordSearch: Sendable {
     package mutating func look(
         through batches: ByteBuffer, at offsets: Range<Offset>, leavingOut aborted: AbortedRecords
     ) throws(RecordError) -> Offset? {
-        try batches.withBytes { bytes throws(RecordError) -> Offset? in
+        try batches.withUnsafeReadableBytes { bytes throws(RecordError) -> Offset? in
             var (start, unpackedBytes) = (0, 0)
             while start < bytes.count {
                 let header = try RecordBatchHeader(ofWholeBatch: bytes, at: start)
@@ -114,7 +114,8 @@ package struct RecordSearch: Sendable {
                 } else {
                     let unpacked = try codec.decompress(stored)
                     unpackedBytes += unpacked.readableBytes
-                    next = try unpacked.withBytes { records throws(RecordError) -> Offset? in
+                    next = try unpacked.withUnsafeReadableBytes {
+                        records throws(RecordError) -> Offset? in
                         guard filter.mayMatch(within: records) else { return nil }
                         return try look(through: records, of: header, at: offsets)
                     }

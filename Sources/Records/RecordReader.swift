@@ -82,7 +82,7 @@ package struct RecordReader: Sendable {
         let index = Int(batch.recordCount) - remainingRecords
         let start = position
         var headers: [RecordHeader] = []
-        let (layout, end) = try records.withBytes {
+        let (layout, end) = try records.withUnsafeReadableBytes {
             bytes throws(RecordError) -> (RecordLayout, Int) in
             var cursor = ByteCursor(bytes, from: start)
             let layout = try RecordLayout(&cursor, index: index)
@@ -114,7 +114,7 @@ package struct RecordReader: Sendable {
     private mutating func enterBatch() throws(RecordError) {
         let start = nextBatch
         let checksCRC = checksCRC
-        let header = try buffer.withBytes { bytes throws(RecordError) in
+        let header = try buffer.withUnsafeReadableBytes { bytes throws(RecordError) in
             let header = try RecordBatchHeader(ofWholeBatch: bytes, at: start)
             if checksCRC {
                 try header.checkCRC(UnsafeRawBufferPointer(rebasing: bytes[start...]))
@@ -136,7 +136,7 @@ package struct RecordReader: Sendable {
         } else {
             records = ByteBuffer()  // The last batch's memory is not needed while this one's grows.
             let limit = maxDecompressedBytes
-            records = try stored.withBytes { bytes throws(RecordError) in
+            records = try stored.withUnsafeReadableBytes { bytes throws(RecordError) in
                 try codec.decompress(bytes, limit: limit)
             }
         }

@@ -244,7 +244,7 @@ private struct ChunkWalk {
     private func step(
         at index: Int, _ first: Int?, _ sequence: inout BatchSequence
     ) throws(RecordError) -> Step {
-        try chunk.withBytes { bytes throws(RecordError) in
+        try chunk.withUnsafeReadableBytes { bytes throws(RecordError) in
             let rest = UnsafeRawBufferPointer(rebasing: bytes[index...])
             guard rest.count >= RecordBatchHeader.size || start + bytes.count == segmentSize else {
                 return .cut(bytes: RecordBatchHeader.size)

@@ -58,22 +58,6 @@ struct BatchSequence: Sendable {
 extension RecordBatchHeader {
     /// Throws unless `batch`, which begins with this header, is what its checksum was made of.
     func checkCRC(of batch: ByteBuffer) throws(RecordError) {
-        try batch.withBytes { bytes throws(RecordError) in try checkCRC(bytes) }
-    }
-}
-
-extension ByteBuffer {
-    /// `withUnsafeReadableBytes` with a typed error.
-    @inline(__always)
-    func withBytes<T>(
-        _ body: (UnsafeRawBufferPointer) throws(RecordError) -> T
-    ) throws(RecordError) -> T {
-        try withUnsafeReadableBytes { bytes -> Result<T, RecordError> in
-            do throws(RecordError) {
-                return .success(try body(bytes))
-            } catch {
-                return .failure(error)
-            }
-        }.get()
+        try batch.withUnsafeReadableBytes { bytes throws(RecordError) in try checkCRC(bytes) }
     }
 }

@@ -80,16 +80,11 @@ struct CompactionReader {
     }
 
     private func parseHeader() throws(RecordError) -> RecordBatchHeader {
-        try chunk.withUnsafeReadableBytes { bytes -> Result<RecordBatchHeader, RecordError> in
-            do throws(RecordError) {
-                return .success(
-                    try RecordBatchHeader(
-                        parsing: UnsafeRawBufferPointer(rebasing: bytes[(position - chunkStart)...])
-                    ))
-            } catch {
-                return .failure(error)
-            }
-        }.get()
+        try chunk.withUnsafeReadableBytes { bytes throws(RecordError) in
+            try RecordBatchHeader(
+                parsing: UnsafeRawBufferPointer(rebasing: bytes[(position - chunkStart)...])
+            )
+        }
     }
 
     /// Sees to it that `count` bytes from `position` on are there; the file has them.
@@ -205,13 +200,9 @@ struct CompactionWriter {
         let file = try openFile()
         let position = written
         do throws(FileError) {
-            try pending.withUnsafeReadableBytes { bytes -> Result<Void, FileError> in
-                do throws(FileError) {
-                    return .success(try file.write(bytes, at: position))
-                } catch {
-                    return .failure(error)
-                }
-            }.get()
+            try pending.withUnsafeReadableBytes { bytes throws(FileError) in
+                try file.write(bytes, at: position)
+            }
         } catch {
             throw .io(error)
         }

@@ -67,14 +67,3 @@ struct ProducerEnds {
         return header.lastOffset == last
     }
 }
-
-extension Duration {
-    /// The milliseconds, bounded to what fits: a configured time may be longer than any clock runs.
-    var wholeMilliseconds: Int64 {
-        let (seconds, attoseconds) = components
-        let (milliseconds, overflow) = seconds.multipliedReportingOverflow(by: 1_000)
-        guard !overflow else { return seconds < 0 ? .min : .max }
-        return milliseconds.addingReportingOverflow(attoseconds / 1_000_000_000_000_000)
-            .partialValue
-    }
-}

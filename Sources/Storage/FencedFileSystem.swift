@@ -34,7 +34,7 @@ package final class FencedFileSystem: FileSystem {
     fileprivate func writing<T>(
         _ path: String, _ body: () throws(FileError) -> T
     ) throws(FileError) -> T {
-        guard beginWriting() else { throw FileError("write", path, code: EROFS) }
+        guard beginWriting() else { throw FileError(.write, path, code: EROFS) }
         defer { endWriting() }
         return try body()
     }

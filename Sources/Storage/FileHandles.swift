@@ -257,7 +257,7 @@ private final class LimitedFile: File {
             }
             // Another file has its name now.
             guard file.identity == identity else {
-                throw FileError("open", path, code: ESTALE)
+                throw FileError(.open, path, code: ESTALE)
             }
             state.file = file
             isNew = true

@@ -142,7 +142,17 @@ package protocol FileLock: AnyObject, Sendable {
 
 /// A system call that failed.
 package struct FileError: Error, Hashable, Sendable {
-    /// What was tried, as a verb: "write"; all that makes something durable begins with "sync".
+    /// The operations by which errors are classified; the raw values are the verbs in messages.
+    ///
+    /// The fake disks of the tests use the same verbs, and call all their syncs "sync ...".
+    package enum Operation: String {
+        case open, create, read, list, write, truncate, rename, remove, sync
+        case stat = "look at"
+        case createDirectory = "make the directory"
+        case syncFileSystem = "sync file system"
+    }
+
+    /// What was tried, as a verb: "write".
     package var operation: String
     package var path: String
     /// The `errno`.
@@ -154,19 +164,27 @@ package struct FileError: Error, Hashable, Sendable {
         self.code = code
     }
 
+    package init(_ operation: Operation, _ path: String, code: Int32) {
+        self.init(operation.rawValue, path, code: code)
+    }
+
+    private func isOne(of operations: Operation...) -> Bool {
+        operations.contains { $0.rawValue == operation }
+    }
+
     /// Whether the file is gone, or another has its name.
     var isOfLostFile: Bool { code == ENOENT || code == ESTALE }
     /// Whether something could not be written or changed, and that is not because this one file is gone.
     package var isFailedWrite: Bool {
         if code == EROFS { return true }
         return !isOfLostFile
-            && ["write", "truncate", "rename", "remove", "make the directory"].contains(operation)
+            && isOne(of: .write, .truncate, .rename, .remove, .createDirectory)
     }
     /// Whether a file that exists could not be read.
     ///
     /// That says nothing about its bytes, and a retry may succeed.
     var isUnreadable: Bool {
-        ["read", "open", "look at", "list"].contains(operation) && isOfOneDisk && !isOfLostFile
+        isOne(of: .read, .open, .stat, .list) && isOfOneDisk && !isOfLostFile
             && ![ENOTDIR, EISDIR, ELOOP, EROFS].contains(code)
     }
     /// Whether the process, or the system, has as many files open as it may: that passes.
@@ -180,7 +198,8 @@ package struct FileError: Error, Hashable, Sendable {
     /// A full disk that has no room for a file which is only being made says nothing of the others, and what
     /// somebody has removed was not lost by the disk.
     package var isFailedSync: Bool {
-        operation.hasPrefix("sync") && code != ENOENT
+        (isOne(of: .syncFileSystem) || operation.hasPrefix(Operation.sync.rawValue))
+            && code != ENOENT
             && !(isOutOfSpace && (path.hasSuffix(".tmp") || path.hasSuffix(".cleaned")))
     }
 }

@@ -20,7 +20,7 @@ package struct LocalFileSystem: FileSystem {
             case .readWrite: O_RDWR
             case .create: O_RDWR | O_CREAT | O_TRUNC
             }
-        let descriptor = try call(mode == .create ? "create" : "open", path) {
+        let descriptor = try call(mode == .create ? .create : .open, path) {
             Glibc.open(path, flags | O_CLOEXEC, 0o644)
         }
         return LocalFile(descriptor: descriptor, path: path)
@@ -50,14 +50,14 @@ package struct LocalFileSystem: FileSystem {
         if stat(path, &status) == 0 { return status }
         let code = errno
         guard code == ENOENT || code == ENOTDIR else {
-            throw FileError("look at", path, code: code)
+            throw FileError(.stat, path, code: code)
         }
         return nil
     }
 
     package func contents(of directory: String) throws(FileError) -> [String] {
         guard let stream = opendir(directory) else {
-            throw FileError("list", directory, code: errno)
+            throw FileError(.list, directory, code: errno)
         }
         defer { closedir(stream) }
         var names: [String] = []
@@ -65,7 +65,7 @@ package struct LocalFileSystem: FileSystem {
             errno = 0
             guard let entry = readdir(stream) else {
                 let code = errno
-                guard code == 0 else { throw FileError("list", directory, code: code) }
+                guard code == 0 else { throw FileError(.list, directory, code: code) }
                 break
             }
             let name = withUnsafePointer(to: &entry.pointee.d_name) {
@@ -81,29 +81,29 @@ package struct LocalFileSystem: FileSystem {
         if mkdir(path, 0o755) == 0 { return true }
         let code = errno
         if code == EEXIST, try isDirectory(path) { return false }
-        throw FileError("make the directory", path, code: code)
+        throw FileError(.createDirectory, path, code: code)
     }
 
     package func rename(_ path: String, to newPath: String) throws(FileError) {
-        try call("rename", path) { Glibc.rename(path, newPath) }
+        try call(.rename, path) { Glibc.rename(path, newPath) }
     }
 
     package func remove(_ path: String) throws(FileError) {
         if unlink(path) == 0 { return }
         let code = errno
-        if code != ENOENT { throw FileError("remove", path, code: code) }
+        if code != ENOENT { throw FileError(.remove, path, code: code) }
     }
 
     package func removeDirectory(_ path: String) throws(FileError) {
-        try call("remove", path) { rmdir(path) }
+        try call(.remove, path) { rmdir(path) }
     }
 
     package func syncDirectory(_ path: String) throws(FileError) {
-        let descriptor = try call("open", path) {
+        let descriptor = try call(.open, path) {
             Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         }
         defer { close(descriptor) }
-        try call("sync", path) { fsync(descriptor) }
+        try call(.sync, path) { fsync(descriptor) }
     }
 
     package func space(at path: String) throws(FileError) -> FileSystemSpace? {
@@ -133,7 +133,7 @@ package struct LocalFileSystem: FileSystem {
     }
 
     package func lock(_ path: String) throws(FileError) -> (any FileLock)? {
-        let descriptor = try call("open", path) {
+        let descriptor = try call(.open, path) {
             Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         }
         while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
@@ -150,7 +150,7 @@ package struct LocalFileSystem: FileSystem {
 /// Repeats `body` while it is interrupted.
 @discardableResult
 private func call<T: SignedInteger>(
-    _ operation: String, _ path: String, _ body: () -> T
+    _ operation: FileError.Operation, _ path: String, _ body: () -> T
 ) throws(FileError) -> T {
     while true {
         let result = body()
@@ -202,7 +202,7 @@ private final class LocalFile: File {
 
     func size() throws(FileError) -> Int {
         var status = stat()
-        try call("look at", path) { fstat(descriptor, &status) }
+        try call(.stat, path) { fstat(descriptor, &status) }
         return Int(status.st_size)
     }
 
@@ -211,7 +211,7 @@ private final class LocalFile: File {
     ) throws(FileError) -> Int {
         var done = 0
         while done < buffer.count {
-            let count = try call("read", path) {
+            let count = try call(.read, path) {
                 pread(
                     descriptor, buffer.baseAddress?.advanced(by: done), buffer.count - done,
                     off_t(position + done))
@@ -236,7 +236,7 @@ private final class LocalFile: File {
                 case EINTR: continue
                 // The bytes are not in memory, or the file system can't tell, which counts as the same.
                 case EAGAIN, EOPNOTSUPP, ENOSYS, EINVAL: return nil
-                case let code: throw FileError("read", path, code: code)
+                case let code: throw FileError(.read, path, code: code)
                 }
             }
             if count == 0 { break }
@@ -253,19 +253,19 @@ private final class LocalFile: File {
     func write(_ bytes: UnsafeRawBufferPointer, at position: Int) throws(FileError) {
         var done = 0
         while done < bytes.count {
-            let count = try call("write", path) {
+            let count = try call(.write, path) {
                 pwrite(
                     descriptor, bytes.baseAddress?.advanced(by: done), bytes.count - done,
                     off_t(position + done))
             }
             // No documentation mentions this case; it must not become an endless loop.
-            guard count > 0 else { throw FileError("write", path, code: EIO) }
+            guard count > 0 else { throw FileError(.write, path, code: EIO) }
             done += count
         }
     }
 
     func truncate(to size: Int) throws(FileError) {
-        try call("truncate", path) { ftruncate(descriptor, off_t(size)) }
+        try call(.truncate, path) { ftruncate(descriptor, off_t(size)) }
     }
 
     func reserve(_ range: Range<Int>) {
@@ -292,17 +292,17 @@ private final class LocalFile: File {
             case EINTR: continue
             // Where there is no such call, the sync writes all at once.
             case ENOSYS, EOPNOTSUPP, EINVAL, ESPIPE: return
-            case let code: throw FileError("sync", path, code: code)
+            case let code: throw FileError(.sync, path, code: code)
             }
         }
     }
 
     func syncData() throws(FileError) {
-        try call("sync", path) { fdatasync(descriptor) }
+        try call(.sync, path) { fdatasync(descriptor) }
     }
 
     func sync() throws(FileError) {
-        try call("sync", path) { fsync(descriptor) }
+        try call(.sync, path) { fsync(descriptor) }
     }
 
     func dropCache() {

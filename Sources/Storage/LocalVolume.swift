@@ -17,7 +17,7 @@ package final class LocalVolume: Volume {
     /// - Returns: `nil` unless the kernel and the file system are known to report errors.
     package init?(of directory: String) throws(FileError) {
         let descriptor = Glibc.open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw FileError("open", directory, code: errno) }
+        guard descriptor >= 0 else { throw FileError(.open, directory, code: errno) }
         var status = stat()
         // The first number in it says what kind of file system it is.
         var kind = [Int](repeating: 0, count: 64)
@@ -40,13 +40,13 @@ package final class LocalVolume: Volume {
     package func sync() throws(FileError) {
         // Every failure counts, an interruption too: a second call would not be told of the same error.
         guard syncfs(descriptor) == 0 else {
-            throw FileError("sync file system", path, code: errno)
+            throw FileError(.syncFileSystem, path, code: errno)
         }
         // Without a journal ext4 empties the disk's own cache first, and then writes what it knows of
         // files: sizes and places. The directory's sync empties it once more, and any file system that
         // could not write its journal says so here.
         guard fsync(descriptor) == 0 else {
-            throw FileError("sync file system", path, code: errno)
+            throw FileError(.syncFileSystem, path, code: errno)
         }
     }
 

@@ -203,16 +203,11 @@ extension Log {
     ) throws(LogError) {
         let from = range.lowerBound - batches.readerIndex
         let segment = active
-        try batches.withUnsafeReadableBytes { bytes -> Result<Void, LogError> in
-            do throws(LogError) {
-                return .success(
-                    try segment.append(
-                        UnsafeRawBufferPointer(rebasing: bytes[from..<(from + range.count)]),
-                        headers: headers, fillsAheadFrom: config.fillsAheadFrom))
-            } catch {
-                return .failure(error)
-            }
-        }.get()
+        try batches.withUnsafeReadableBytes { bytes throws(LogError) in
+            try segment.append(
+                UnsafeRawBufferPointer(rebasing: bytes[from..<(from + range.count)]),
+                headers: headers, fillsAheadFrom: config.fillsAheadFrom)
+        }
     }
 
     /// Takes back the part of an append that went well before the rest failed.

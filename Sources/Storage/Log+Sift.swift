@@ -160,7 +160,7 @@ private struct BatchSift: LogSearch {
         from piece: ByteBuffer, in sifted: inout SiftedBatches, of segment: SegmentReader
     ) throws(LogError) -> Int {
         do throws(RecordError) {
-            return try piece.withBytes { bytes throws(RecordError) in
+            return try piece.withUnsafeReadableBytes { bytes throws(RecordError) in
                 var (start, size) = (0, 0)
                 while start < bytes.count {
                     let rest = UnsafeRawBufferPointer(rebasing: bytes[start...])

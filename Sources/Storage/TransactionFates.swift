@@ -10,7 +10,6 @@ struct TransactionFates {
     private var aborted: [Int64: [Range<Offset>]] = [:]
     /// Where the transactions begin that no marker was found for.
     private var open: [Int64: Offset] = [:]
-    private(set) var abortedCount = 0
 
     /// The first record of a transaction whose fate is not known; `nil` when all are.
     var firstUndecided: Offset? { open.values.min() }
@@ -22,7 +21,6 @@ struct TransactionFates {
             let start = open.removeValue(forKey: header.producerID)
             guard marker?.outcome == .abort, let start else { return }
             aborted[header.producerID, default: []].append(start..<header.nextOffset)
-            abortedCount += 1
         } else if header.isTransactional, open[header.producerID] == nil {
             open[header.producerID] = header.baseOffset
         }

@@ -19,9 +19,6 @@ package struct MetricSamples: Sendable {
 
     package init() {}
 
-    /// The names of all metrics that have a sample.
-    package var names: [String] { families.map(\.metric.name) }
-
     /// - Parameter labels: differ from those of every other sample of `metric`.
     package mutating func add(_ metric: Metric, _ value: some BinaryInteger, _ labels: Labels = [])
     {

@@ -32,12 +32,6 @@ package final class MetricsRegistry: MetricsFactory {
         return Counter(label: metric.name, dimensions: labels.map { ($0, $1) }, factory: self)
     }
 
-    /// A histogram of `metric`, whose name ends in `_seconds`.
-    package func timer(_ metric: Metric, _ labels: MetricSamples.Labels = []) -> Timer {
-        declare(metric)
-        return Timer(label: metric.name, dimensions: labels.map { ($0, $1) }, factory: self)
-    }
-
     private func declare(_ metric: Metric) {
         state.withLock { $0.metrics[metric.name] = metric }
     }

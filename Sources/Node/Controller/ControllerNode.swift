@@ -51,16 +51,6 @@ package final class ControllerNode: Sendable {
         set { failureHandler.withLock { $0 = newValue } }
     }
 
-    /// The port it listens at; `nil` before `start`.
-    package var port: Int? {
-        state.withLock { state in
-            if case .running(_, let listeners) = state {
-                return listeners.all[configuration.nodeListenerName]?.port
-            }
-            return nil
-        }
-    }
-
     /// Opens the metadata log, joins the quorum and serves; a node is started once.
     ///
     /// - Throws: when the directory is not this node's, the log is damaged, or the port is taken.

@@ -8,7 +8,7 @@ internal import Replication
 
 // What brokers and the active controller say to each other, in its wire form and back.
 
-private func uniqueID(_ data: Data, _ field: String) throws(Failure) -> UniqueID {
+func uniqueID(_ data: Data, _ field: String) throws(Failure) -> UniqueID {
     guard let id = UniqueID(bytes: data) else {
         throw Failure(.invalidRequest, "\(field) must be 16 bytes, not \(data.count)")
     }

@@ -11,10 +11,7 @@ extension LoadReport {
         var partitions: [Partition] = []
         partitions.reserveCapacity(wire.partitions.count)
         for partition in wire.partitions {
-            guard let topic = TopicID(bytes: partition.topicID) else {
-                throw Failure(
-                    .invalidRequest, "topic_id must be 16 bytes, not \(partition.topicID.count)")
-            }
+            let topic = try uniqueID(partition.topicID, "topic_id")
             partitions.append(
                 Partition(
                     id: TopicPartition(topic: topic, partition: partition.partition),

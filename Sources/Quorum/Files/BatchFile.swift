@@ -61,13 +61,9 @@ struct BatchFile: Sendable {
 
     /// Parses the header alone: the batch behind it may not be in memory yet.
     private static func header(of buffer: ByteBuffer) throws(RecordError) -> RecordBatchHeader {
-        try buffer.withUnsafeReadableBytes { bytes -> Result<RecordBatchHeader, RecordError> in
-            do throws(RecordError) {
-                return .success(try RecordBatchHeader(parsing: bytes))
-            } catch {
-                return .failure(error)
-            }
-        }.get()
+        try buffer.withUnsafeReadableBytes { bytes throws(RecordError) in
+            try RecordBatchHeader(parsing: bytes)
+        }
     }
 
     /// Reads ahead until `count` bytes are in `buffer`, if the file has them.

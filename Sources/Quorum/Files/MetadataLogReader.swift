@@ -51,7 +51,7 @@ package struct MetadataLogReader {
         }
         do throws(FileError) {
             guard try fileSystem.size(of: path) != nil else {
-                throw FileError("open", path, code: 2)
+                throw FileError(.open, path, code: 2)
             }
             file = try BatchFile(path: path, fileSystem: fileSystem)
         } catch {

@@ -39,7 +39,7 @@ extension QuorumNode {
         _ id: SnapshotID, from position: Int64, in running: Participation
     ) throws(FileError) -> PartialSnapshot {
         if case .verifying = running.snapshots.download {
-            throw FileError("write", "a snapshot while another one is verified", code: 16)
+            throw FileError(.write, "a snapshot while another one is verified", code: 16)
         }
         if position == 0 {
             discardDownload(running)

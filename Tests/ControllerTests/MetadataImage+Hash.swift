@@ -1,14 +1,15 @@
-internal import Configuration
-internal import Access
-internal import Essentials
-internal import HashTreeCollections
+import Access
+import Configuration
+import Essentials
+import HashTreeCollections
+
+@testable import Metadata
 
 extension MetadataImage {
     /// A hash of what the image says, the same in every process; where the log ends is no part of it.
     ///
-    /// Images with equal content have equal hashes, so that nodes can be compared by offset. It
-    /// costs a walk over the whole image.
-    package var contentHash: UInt64 {
+    /// Images with equal content have equal hashes, so a test can pin the content of a fixture by one number.
+    var contentHash: UInt64 {
         var sum = ContentHasher()
         sum.combine(UInt64(bitPattern: nextProducerID))
         // Sums over the hashes of single things: the order in which a trie gives them is nobody's
