@@ -231,7 +231,7 @@ import Testing
             }
             try FileManager.default.removeItem(atPath: "\(cluster.directory)/2/t-0")
             let replica = try #require(try cluster.manager(2).replica(topic: "t", partition: 0))
-            replica.eventLoop.execute { replica.foundDamage("the folder is gone") }
+            replica.eventLoop.execute { replica.repair.foundCorruption("the folder is gone") }
             try await cluster.eventually("it is back in sync") {
                 let reports = cluster.reports(of: id, by: 2)
                 return try reports.contains(.damaged) && reports.last == .online

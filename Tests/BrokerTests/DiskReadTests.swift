@@ -6,6 +6,7 @@ import Port
 import Protocol
 import RPC
 import Records
+import Replication
 import Storage
 import Synchronization
 import TestSupport
@@ -84,6 +85,54 @@ import Testing
             let headers = try RecordBatches.validateForAppend(
                 outcome.batches, maxBatchBytes: 4 << 20)
             #expect(headers.map(\.baseOffset) == [1])
+        }
+    }
+
+    /// Reads the first batch, and records how the read ends.
+    private final class Reader: LogReader, @unchecked Sendable {
+        // Sendable: used on the replica's event loop only.
+
+        let replica: Replica
+        let events = Box<String>()
+        var suspendedRead: SuspendedRead<ReadBatches>?
+
+        init(_ replica: Replica) { self.replica = replica }
+
+        func start() {
+            guard let log = replica.log else { return }
+            read(log, at: 0) { () throws(LogError) in
+                try log.readCached(from: 0, below: 1, maxBytes: 2 << 20)
+            }
+        }
+
+        func readCompleted(_ value: ReadBatches?, in log: Log) { events.take("completed") }
+        func readFailed(_ failure: Failure) { events.take("failed") }
+
+        func restartRead() {
+            events.take("restarted")
+            start()
+        }
+    }
+
+    @Test func aSuspendedReadRestartsInANewEpochUnlessItIsCancelled() async throws {
+        try await withBroker { cluster, disk, replica in
+            disk.holdReads()
+            let (cancelled, reader) = (Reader(replica), Reader(replica))
+            replica.eventLoop.execute {
+                cancelled.start()
+                reader.start()
+            }
+            try await cluster.eventually("both wait for the disk") { disk.heldCount == 2 }
+            try await replica.eventLoop.submit {
+                cancelled.suspendedRead?.cancel()
+                var assignment = try #require(replica.assignment)
+                assignment.leaderEpoch = assignment.leaderEpoch.next
+                replica.handle(.assigned(assignment, replica.settings))
+            }.get()
+            disk.release()
+            try await cluster.eventually("the read ends") { reader.events.values.count == 2 }
+            #expect(reader.events.values == ["restarted", "completed"])
+            #expect(cancelled.events.values.isEmpty)
         }
     }
 

@@ -182,7 +182,7 @@ extension PendingFetchTests {
             let newEpoch = try cluster.partition(id).leaderEpoch
             try await cluster.eventually("2 has what 3 has") {
                 try await follower.eventLoop.submit {
-                    follower.log?.latestEpoch == newEpoch && follower.committedEnd == 3
+                    follower.log?.latestEpoch == newEpoch && follower.highWatermark == 3
                 }.get()
             }
             let (_, again) = try await start(

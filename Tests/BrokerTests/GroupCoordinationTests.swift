@@ -239,7 +239,7 @@ struct GroupCoordinationTests {
                 try cluster.manager(1).replica(topic: "t", partition: 0))
             _ = try await withCheckedThrowingContinuation { continuation in
                 replica.eventLoop.execute {
-                    replica.deleteRecords(before: 2, timeout: .seconds(30)) {
+                    replica.retention.deleteRecords(before: 2, timeout: .seconds(30)) {
                         continuation.resume(with: $0)
                     }
                 }

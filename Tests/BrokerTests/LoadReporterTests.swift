@@ -62,12 +62,13 @@ import Testing
             #expect(controller.reports.last?.disks.first.map { $0.free > 0 } == true)
             let manager = try cluster.manager(1)
             for replica in manager.allReplicas {
-                let isWatched = try await replica.eventLoop.submit { replica.traffic != nil }.get()
+                let isWatched = try await replica.eventLoop.submit { replica.traffic.isActive }
+                    .get()
                 #expect(isWatched == (replica.id == used))
             }
             // Those who follow do nothing for clients.
             let follower = try #require(try cluster.manager(2).replica(used))
-            #expect(try await follower.eventLoop.submit { follower.traffic == nil }.get())
+            #expect(try await follower.eventLoop.submit { !follower.traffic.isActive }.get())
         }
     }
 

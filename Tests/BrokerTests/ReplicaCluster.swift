@@ -508,7 +508,7 @@ final class ReplicaCluster: Sendable {
     ) async throws -> ByteBuffer {
         let replica = try replica(topic, partition, at: broker)
         return try await replica.eventLoop.submit {
-            let (log, _) = try replica.readable(from: 0, currentLeaderEpoch: nil)
+            let log = try replica.readable(from: 0, currentLeaderEpoch: nil)
             var (all, offset) = (ByteBuffer(), Offset(0))
             // A read may end anywhere, as at the end of a segment.
             while true {

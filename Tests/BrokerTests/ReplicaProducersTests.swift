@@ -198,7 +198,7 @@ struct ReplicaProducersTests {
                     let (end, now) = (log.logEndOffset, replica.shard.now)
                     replica.withLeader { $0.appended(to: end, now: now) }
                     replica.leader?.wakeFollowers()
-                    replica.flushSoon()
+                    replica.flusher.schedule()
                 }.get()
                 try await committed()
             }
@@ -218,7 +218,7 @@ struct ReplicaProducersTests {
                     let (end, now) = (log.logEndOffset, replica.shard.now)
                     replica.withLeader { $0.appended(to: end, now: now) }
                     replica.leader?.wakeFollowers()
-                    replica.flushSoon()
+                    replica.flusher.schedule()
                 }.get()
                 try await committed()
             }

@@ -55,7 +55,7 @@ struct ReplicaPurgeTests {
             let now = replica.shard.now
             replica.withLeader { $0.appended(to: end, now: now) }
             replica.leader?.wakeFollowers()
-            replica.flushSoon()
+            replica.flusher.schedule()
             return end
         }
         try await cluster.eventually("it is committed") {
@@ -212,9 +212,8 @@ struct ReplicaPurgeTests {
             await cluster.stop(2)
             let loader = Loader()
             try await onReplica(at: 1, of: cluster) { replica, _ in
-                guard case .open(let opened, _) = replica.phase else { return }
-                replica.phase = .open(opened, .idle)
-                replica.highWatermark = 5
+                replica.setRole(.idle)
+                replica.restore(highWatermark: 5)
                 replica.add(loader)
                 replica.take(try #require(replica.assignment))
             }

@@ -36,7 +36,7 @@ struct ReplicaRetentionTests {
             try cluster.manager(broker).replica(topic: "t", partition: 0))
         return try await withCheckedThrowingContinuation { continuation in
             replica.eventLoop.execute {
-                replica.deleteRecords(before: offset, timeout: timeout) { result in
+                replica.retention.deleteRecords(before: offset, timeout: timeout) { result in
                     continuation.resume(with: result)
                 }
             }

@@ -19,7 +19,7 @@ struct ReplicaRoleTests {
             _ = try await cluster.produce(["first"], to: "t", at: 1)
             let replica = try #require(try cluster.manager(2).replica(topic: "t", partition: 0))
             // As if a flush of broker 2 took its time.
-            let begins = try await replica.eventLoop.submit { replica.flushes.begin() }.get()
+            let begins = try await replica.eventLoop.submit { replica.flushState.begin() }.get()
             #expect(begins)
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("2 has it, but not for sure") {
@@ -36,7 +36,7 @@ struct ReplicaRoleTests {
                 let log = try #require(replica.log)
                 let ticket = log.prepareFlush()
                 try log.flush()
-                replica.flushEnded(ticket, .success(()))
+                replica.flusher.completed(ticket, .success(()))
             }.get()
             try await cluster.eventually("it is committed, though nothing more is written") {
                 try await cluster.consume("t", at: 1) == ["first", "second"]

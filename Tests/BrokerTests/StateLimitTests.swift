@@ -58,19 +58,23 @@ struct StateLimitTests {
                 func known(afterMinutes minutes: Int) -> Int {
                     for _ in 0..<minutes {
                         now = now + .seconds(60)
-                        replica.expireProducers(now: now)
+                        replica.producers.expire(now: now)
                     }
-                    return replica.countedProducers
+                    return replica.producers.count
                 }
                 var counts = [known(afterMinutes: 10)]
                 replica.environment.limits.knownProducers.wrappingAdd(100, ordering: .relaxed)
-                let available = replica.assignment
-                replica.assignment?.leader = nil
+                let (available, settings) = (try #require(replica.assignment), replica.settings)
+                var leaderless = available
+                leaderless.leader = nil
+                replica.assign(leaderless, settings: settings)
                 counts.append(known(afterMinutes: 10))
-                replica.assignment = available
-                replica.assignment?.isr = []
+                replica.assign(available, settings: settings)
+                var belowMinISR = available
+                belowMinISR.isr = []
+                replica.assign(belowMinISR, settings: settings)
                 counts.append(known(afterMinutes: 10))
-                replica.assignment = available
+                replica.assign(available, settings: settings)
                 return counts + [known(afterMinutes: 5), known(afterMinutes: 3)]
             }.get()
             #expect(counts == [12, 12, 12, 12, 0])
@@ -94,9 +98,9 @@ struct StateLimitTests {
                         producerEpoch: 0, timestamp: 1, leaderEpoch: leader.leaderEpoch)
                     let (end, now) = (log.logEndOffset, replica.shard.now)
                     replica.withLeader { $0.appended(to: end, now: now) }
-                    replica.refused(
+                    replica.producers.refused(
                         first, of: .anonymous, with: Failure(.notEnoughReplicas, "full"))
-                    try replica.checkOrder(of: second, by: .anonymous)
+                    try replica.producers.admit(second, of: .anonymous)
                 }.get()
             }
             #expect(refusal?.code == .notEnoughReplicas)

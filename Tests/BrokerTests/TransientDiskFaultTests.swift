@@ -182,7 +182,7 @@ import Testing
             fail("sync", times: 1, in: cluster)
             await #expect(throws: Failure.self) { try await cluster.produce(["?"], to: "t", at: 1) }
             try await cluster.eventually("it has twice declined to open its log") {
-                try await replica.eventLoop.submit { replica.failedOpenings >= 3 }.get()
+                try await replica.eventLoop.submit { replica.reopener.failures >= 3 }.get()
             }
             #expect(!cluster.reports(of: id, by: 1).contains(.online))
             cluster.listen(1)

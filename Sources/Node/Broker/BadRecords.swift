@@ -27,7 +27,7 @@ struct BadRecords {
         if ranges.count > Self.limit { ranges.removeFirst() }
     }
 
-    func contains(_ offset: Offset) -> Bool { ranges.contains { $0.contains(offset) } }
+    private func contains(_ offset: Offset) -> Bool { ranges.contains { $0.contains(offset) } }
 
     /// What whoever reads at `offset` is told; `nil` if nothing is known to be wrong there.
     func error(at offset: Offset, of replica: Replica) -> Failure? {

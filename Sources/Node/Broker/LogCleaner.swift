@@ -220,7 +220,7 @@ final class LogCleaner: @unchecked Sendable {
             // Also if it was of no use, which is undone then.
             try segment.concludeSwap()
             guard let retired else { return nil }
-            onLoop(of: replica) { replica.remove(retired) }
+            onLoop(of: replica) { replica.retention.delete(retired) }
         }
         guard try compaction.finish() else { return nil }
         let (end, survey) = (compaction.endOffset, candidate.survey)

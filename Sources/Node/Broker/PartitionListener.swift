@@ -44,20 +44,20 @@ protocol PartitionListener: AnyObject {
     func removed()
 }
 
-/// Brings what is committed to one listener, during one leader epoch.
+/// Delivers committed batches to one listener, during one leader epoch.
 ///
 /// `@unchecked Sendable`: used on the replica's event loop only.
-final class PartitionFeed: @unchecked Sendable {
+final class PartitionFeed: LogReader, @unchecked Sendable {
     private enum State {
-        /// Nothing is under way; the next change of the high watermark begins a read.
+        /// The next advance of the high watermark starts a read.
         case idle
-        /// A read is to begin in a later turn of the event loop, or waits for the disk.
+        /// A read is scheduled for a later turn of the event loop, or waits for the disk.
         case reading
         /// The leader epoch is over.
         case ended
     }
 
-    private let replica: Replica
+    let replica: Replica
     private let listener: any PartitionListener
     private let epoch: LeaderEpoch
     private var state = State.idle
@@ -66,12 +66,14 @@ final class PartitionFeed: @unchecked Sendable {
     /// The log end when this began: what lies below may have been written in this epoch already.
     private let endAtStart: Offset
     private var isLoaded = false
-    private var ticket: DiskReads.Ticket?
+    /// The high watermark when the current read started.
+    private var readEnd: Offset = 0
+    var suspendedRead: SuspendedRead<ReadBatches>?
     private var hasFailed = false
 
-    /// The most that is read at once, so that others on the event loop get their turn.
+    /// The most that is read at once, so that other work on the event loop is not delayed.
     private static let maxBytes = 1 << 20
-    /// How long to wait before something is read again that could not be.
+    /// The delay before a failed read is retried.
     private static let retryPause = TimeAmount.seconds(1)
 
     /// - Parameter log: where the replica's records are.
@@ -89,69 +91,46 @@ final class PartitionFeed: @unchecked Sendable {
         wake()
     }
 
-    /// How far the listener has come while it is loading; `nil` afterwards.
+    /// The next offset to deliver while the listener is loading; `nil` afterwards.
     var loadingPosition: Offset? { isLoaded ? nil : position }
 
     func delivers(to other: any PartitionListener) -> Bool { listener === other }
 
-    /// Looks in a later turn of the event loop whether there is something to deliver.
+    /// Checks for new committed batches in a later turn of the event loop.
     func wake() {
         guard case .idle = state else { return }
         state = .reading
-        replica.eventLoop.executeYielding { self.readNext() }
+        replica.eventLoop.executeYielding { self.restartRead() }
     }
 
     /// The leader epoch is over.
     func end() {
         if case .ended = state { return }
         state = .ended
-        ticket?.cancel()
-        ticket = nil
+        suspendedRead?.cancel()
         listener.stoppedLeading(epoch: epoch)
     }
 
-    private func readNext() {
+    /// A queue of its own, so that a coordinator does not load behind the partition's consumers.
+    var diskQueue: ObjectIdentifier { ObjectIdentifier(self) }
+
+    func restartRead() {
         guard case .reading = state else { return }
         state = .idle
         // Without its log the replica is paused, and wakes the feed when the log is back.
         guard let log = replica.log, let leader = replica.leader else { return }
         position = max(position, log.logStartOffset)
-        let end = leader.highWatermark
-        guard position < end else { return tellLoaded() }
+        readEnd = leader.highWatermark
+        guard position < readEnd else { return tellLoaded() }
         state = .reading
-        take(below: end, from: log) { () throws(LogError) in
-            try log.readCached(from: position, below: end, maxBytes: Self.maxBytes)
+        read(log, at: position) { () throws(LogError) in
+            try log.readCached(from: position, below: readEnd, maxBytes: Self.maxBytes)
         }
     }
 
-    private func take(
-        below end: Offset, from log: Log, _ read: () throws(LogError) -> LogRead<ReadBatches>
-    ) {
-        do throws(LogError) {
-            switch try read() {
-            case .found(let batches):
-                hasFailed = false
-                deliver(batches ?? ReadBatches(end: end), below: end)
-            case .needsDisk(let cold):
-                guard let disk = replica.opened?.disk else { return retryLater() }
-                ticket = disk.reads.perform(
-                    cold, of: ObjectIdentifier(self), on: replica.eventLoop
-                ) { outcome in
-                    guard case .reading = self.state else { return }
-                    self.ticket = nil
-                    // The log was moved, or is about to be: what was read may be of files that are gone.
-                    guard self.replica.log === log else { return self.readNext() }
-                    self.take(below: end, from: log) { () throws(LogError) in
-                        try log.resume(outcome)
-                    }
-                }
-            }
-        } catch {
-            failed(error)
-        }
-    }
-
-    private func deliver(_ batches: ReadBatches, below end: Offset) {
+    func readCompleted(_ found: ReadBatches?, in log: Log) {
+        hasFailed = false
+        let batches = found ?? ReadBatches(end: readEnd)
         let hasAdvanced = batches.end > position
         position = max(position, batches.end)
         if batches.bytes.readableBytes > 0 {
@@ -164,49 +143,33 @@ final class PartitionFeed: @unchecked Sendable {
         guard case .reading = state else { return }
         state = .idle
         // Otherwise the next batch is not committed as a whole, and the high watermark wakes the feed when it rises.
-        if hasAdvanced || replica.committedEnd > end { wake() }
+        if hasAdvanced || replica.highWatermark > readEnd { wake() }
     }
 
-    /// Tells the listener, once, that it knows all that was written before it began to listen.
+    /// Notifies the listener, once, that it has received everything that was written before the feed started.
     private func tellLoaded() {
         guard !isLoaded, position >= endAtStart else { return }
         isLoaded = true
         listener.loaded(epoch: epoch)
     }
 
-    private func failed(_ error: LogError) {
+    func readFailed(_ failure: Failure) {
         if !hasFailed {
             hasFailed = true
             replica.environment.logger.error(
                 "can't read committed records for a coordinator, trying again",
                 metadata: [
-                    "partition": "\(replica.name)", "offset": "\(position)", "error": "\(error)",
+                    "partition": "\(replica.name)", "offset": "\(position)",
+                    "error": "\(failure.message)",
                 ])
         }
-        // This may take the replica out of service, which ends the epoch.
-        replica.storageFailed(error, readingAt: position)
-        retryLater()
-    }
-
-    private func retryLater() {
+        // The error may have taken the replica out of service, which ends the epoch.
         guard case .reading = state else { return }
-        replica.eventLoop.scheduleTask(in: Self.retryPause) { self.readNext() }
+        replica.eventLoop.scheduleTask(in: Self.retryPause) { self.restartRead() }
     }
 }
 
 extension Replica {
-    /// Lets `listener` follow this partition; it hears at once if this broker leads.
-    func add(_ listener: any PartitionListener) {
-        eventLoop.preconditionInEventLoop()
-        if case .closed(let isRemoved) = phase {
-            // A broker that only stops keeps its partitions.
-            if isRemoved { listener.removed() }
-            return
-        }
-        listeners.append(listener)
-        feedListeners()
-    }
-
     /// Lets a listener begin anew, as if this broker had just begun to lead.
     func feedAgain(_ listener: any PartitionListener) {
         guard let leader else { return }

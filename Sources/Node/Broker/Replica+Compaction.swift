@@ -24,7 +24,7 @@ extension Replica {
     /// - Parameter wallClock: milliseconds since 1970.
     func compactionCandidate(wallClock: Int64) -> CompactionCandidate? {
         eventLoop.preconditionInEventLoop()
-        guard let log, let policy = settings.compaction, isAppendable(log) else { return nil }
+        guard let log, let policy = settings.compaction, appends.isReady(log) else { return nil }
         do throws(LogError) {
             try log.rollForCompaction(policy, now: wallClock)
         } catch {
@@ -35,7 +35,7 @@ extension Replica {
                 metadata: ["partition": "\(name)", "error": "\(error)"])
         }
         // Only durable records take the place of others, and the topic may have no other reason to flush.
-        if log.durableOffset < highWatermark { flushSoon() }
+        if log.durableOffset < highWatermark { flusher.schedule() }
         let survey = log.compactionSurvey(
             below: log.lastStableOffset(highWatermark: highWatermark),
             committedEnd: highWatermark)

@@ -61,7 +61,7 @@ extension Replica {
             verdict = judged
             return effects
         }
-        if !leader.deletions.isEmpty { confirmDeletions() }
+        if !leader.deletions.isEmpty { retention.confirmDeletions() }
         switch verdict {
         case .serve:
             leader.purges.fetched(fetch, purgeableEnd: leader.purgeableEnd, now: shard.now)
@@ -103,7 +103,7 @@ extension Replica {
             highWatermark: leader.highWatermark, logStartOffset: log.logStartOffset,
             hasMore: false, content: .batches(ByteBuffer()))
         guard log.logEndOffset > fetch.position else { return answer }
-        guard !badRecords.contains(fetch.position) else {
+        guard repair.failure(at: fetch.position) == nil else {
             return .failure(id, fetch, .kafkaStorageError)
         }
         do throws(LogError) {
@@ -152,49 +152,71 @@ extension Replica {
         }
     }
 
-    /// What follows on the follower's position, if it is in memory, or has been read for it before;
-    /// `nil` while it is on the disk only.
+    /// Verifies batches that are sent to a follower for the second time, because it may have rejected them.
+    ///
+    /// - Throws: if a batch is corrupt.
+    private func checkRepeated(
+        _ fetch: FollowerFetch, _ bytes: ByteBuffer, by leader: LeadingReplica
+    ) throws(LogError) {
+        guard bytes.readableBytes > 0 else { return }
+        let last = leader.served.updateValue(fetch.position, forKey: fetch.follower)
+        guard last == fetch.position else { return }
+        let flaw = bytes.withUnsafeReadableBytes { bytes -> RecordError? in
+            var rest = bytes[...]
+            do throws(RecordError) {
+                while !rest.isEmpty {
+                    let start = UnsafeRawBufferPointer(rebasing: rest)
+                    let header = try RecordBatchHeader(parsing: start)
+                    guard header.totalSize <= start.count else { break }
+                    try header.checkCRC(
+                        UnsafeRawBufferPointer(rebasing: start[..<header.totalSize]))
+                    rest = rest.dropFirst(header.totalSize)
+                }
+                return nil
+            } catch {
+                return error
+            }
+        }
+        guard let flaw else { return }
+        throw .corruptBatch(segment: "\(name) from offset \(fetch.position)", position: 0, flaw)
+    }
+
+    /// Returns the batches at the follower's position; `nil` while they have to be read from the disk.
     private func batches(
         for fetch: FollowerFetch, of leader: LeadingReplica, from log: Log, maxBytes: Int
     ) throws(LogError) -> ReadBatches? {
-        let read: LogRead<ReadBatches>
-        if let earlier = leader.followerReads[fetch.follower], earlier.position == fetch.position {
-            guard let outcome = earlier.outcome else { return nil }
-            forgetRead(for: fetch.follower, of: leader)
-            read = try log.resume(outcome)
+        let earlier = leader.followerReads[fetch.follower]
+        let suspended = earlier?.position == fetch.position ? earlier?.suspended : nil
+        if suspended?.isReady == false { return nil }
+        forgetRead(for: fetch.follower, of: leader)
+        let step: LogRead<ReadBatches>
+        if let resumed = try suspended?.resume(on: self) {
+            step = resumed
         } else {
-            // What was read for the follower is not what it asks for now.
-            forgetRead(for: fetch.follower, of: leader)
-            read = try log.readCached(
+            step = try log.readCached(
                 from: fetch.position, below: log.logEndOffset,
                 maxBytes: min(maxBytes, FollowerRead.maxBytes))
         }
-        switch read {
-        case .found(let batches): return batches ?? ReadBatches(end: fetch.position)
-        case .needsDisk(let cold):
-            readLater(cold, for: fetch, of: leader)
-            return nil
-        }
+        if case .found(let batches) = step { return batches ?? ReadBatches(end: fetch.position) }
+        suspend(step, for: fetch, of: leader)
+        return nil
     }
 
-    private func readLater(
-        _ cold: ColdRead<ReadBatches>, for fetch: FollowerFetch, of leader: LeadingReplica
+    private func suspend(
+        _ step: LogRead<ReadBatches>, for fetch: FollowerFetch, of leader: LeadingReplica
     ) {
         let follower = fetch.follower
-        guard let disk = inService?.disk else { return }
+        guard let opened = inService else { return }
         let read = FollowerRead(
-            follower: follower, position: fetch.position, disk: disk,
+            follower: follower, position: fetch.position, disk: opened.disk,
             isCopy: leader.core.isCopying(follower))
         guard shard.begin(read) else {
             if let waiting = leader.follower(follower) { shard.awaitTurn(of: read, for: waiting) }
             return
         }
         leader.followerReads[follower] = read
-        read.ticket = disk.reads.perform(
-            cold, of: ObjectIdentifier(self), on: eventLoop
-        ) { outcome in
-            guard leader.followerReads[follower] === read else { return }
-            read.outcome = outcome
+        read.suspended = SuspendedRead(step, from: opened, of: self, queue: ObjectIdentifier(self))
+        { _ in
             leader.follower(follower)?.newsArrived()
             // The follower may never ask for it again.
             self.eventLoop.scheduleTask(in: FollowerRead.keptFor) {
@@ -207,12 +229,12 @@ extension Replica {
 
     func forgetRead(for follower: NodeID, of leader: LeadingReplica) {
         guard let read = leader.followerReads.removeValue(forKey: follower) else { return }
-        read.ticket?.cancel()
+        read.suspended?.cancel()
         shard.end(read)
     }
 }
 
-/// What is being read from the disk for a follower, or was, and waits for it to ask again.
+/// A disk read for a follower, which is kept until the follower can take its result.
 ///
 /// `@unchecked Sendable`: used on the replica's event loop only.
 final class FollowerRead: @unchecked Sendable {
@@ -221,8 +243,7 @@ final class FollowerRead: @unchecked Sendable {
     let disk: ReplicaDisk
     /// Whether it is for a replica that is being added.
     let isCopy: Bool
-    var ticket: DiskReads.Ticket?
-    var outcome: ColdRead<ReadBatches>.Outcome?
+    var suspended: SuspendedRead<ReadBatches>?
 
     /// The most that is read of one partition at once.
     static let maxBytes = 4 << 20

@@ -43,7 +43,7 @@ extension Replica {
     func receive(_ delivery: FollowerDelivery) -> FollowerReceipt {
         eventLoop.preconditionInEventLoop()
         switch phase {
-        case .offline: return repairAnswered(delivery)
+        case .offline: return repair.probeCompleted(delivery)
         // The log is moved, or cut; the leader is asked again.
         case .paused: return .failed
         case .opening, .closed: return .ignored
@@ -69,7 +69,7 @@ extension Replica {
             bytes.readableBytes > 0
         {
             // Following the leader's log start deletes records here, which makes room.
-            _ = followStart(delivery.logStartOffset)
+            _ = retention.follow(leaderStart: delivery.logStartOffset)
             return .full
         }
         guard let content = content(of: delivery) else { return .failed }
@@ -179,12 +179,12 @@ extension Replica {
             break
         case .append:
             guard case .batches(let bytes) = delivery.content else { return .ignored }
-            guard isAppendable(log) else { return .failed }
+            guard appends.isReady(log) else { return .failed }
             let offsets = try log.appendAsFollower(
-                Self.unpinned(bytes), leaderEpoch: delivery.asked.leaderEpoch)
+                bytes, leaderEpoch: delivery.asked.leaderEpoch)
             follower.lastComplaint = nil
             follower.core.appended(to: offsets.upperBound, lastEpoch: log.latestEpoch)
-            wake()
+            timer.arm()
         case .truncate(let end):
             // P24: after an unclean election, compaction may have removed records in favour of those that are lost.
             let mayLackRecords =
@@ -194,27 +194,27 @@ extension Replica {
         case .restart(let start):
             return cut(.restart(at: start))
         }
-        highWatermark = follower.highWatermark
         let isUnsynced =
             settings.flushPolicy == .commit
             && follower.core.durableEnd < follower.core.logEndOffset
         if isUnsynced {
-            flushSoon()
+            flusher.schedule()
         } else if settings.flushPolicy == .interval {
-            flushIfDue()
+            flusher.recordsAppended()
         }
-        let isMoving = followStart(delivery.logStartOffset)
+        let isMoving = retention.follow(leaderStart: delivery.logStartOffset)
         wakeReaders(below: highWatermark)
         return .moved(follower.position, isUnsynced: isUnsynced || isMoving)
     }
 
-    /// The same bytes, in memory of their own if they are a small part of a large answer: the log keeps
-    /// what was appended last, and the whole answer would stay with it.
-    private static func unpinned(_ bytes: ByteBuffer) -> ByteBuffer {
-        guard bytes.storageCapacity / 2 > bytes.readableBytes + 32_768 else { return bytes }
-        var copy = ByteBufferAllocator().buffer(capacity: bytes.readableBytes)
-        copy.writeImmutableBuffer(bytes)
-        return copy
+    /// Calls `body` once the appended records are durable, if the leader requires that, and the log start has advanced.
+    func afterFlushAndStartMove(_ body: @escaping () -> Void) {
+        guard let follower, settings.flushPolicy == .commit,
+            follower.core.durableEnd < follower.core.logEndOffset
+        else { return retention.whenStartSettled(body) }
+        flusher.whenDurable(to: follower.core.logEndOffset) { [self] in
+            retention.whenStartSettled(body)
+        }
     }
 
     private func refuse(_ reason: String) {

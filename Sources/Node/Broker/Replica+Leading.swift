@@ -7,6 +7,9 @@ import Storage
 
 /// A write that is appended and waits for its answer.
 struct PendingWrite {
+    /// How long a write waits for its acknowledgement, unless its request sets a timeout.
+    static let defaultTimeout = Duration.seconds(30)
+
     /// The records' end, exclusive.
     var end: Offset
     var outcome: ProduceOutcome
@@ -30,7 +33,7 @@ extension Replica {
     ) {
         eventLoop.preconditionInEventLoop()
         let start = shard.now
-        whenAppendable { [self] in
+        appends.whenReady { [self] in
             check(
                 batches, from: connection, acks: acks, timeout: timeout, terms: terms,
                 onTicket: onTicket
@@ -39,12 +42,6 @@ extension Replica {
                 completion(result)
             }
         }
-    }
-
-    /// Calls `body` at once if the log takes appends without waiting for the disk, and else when it does.
-    func whenAppendable(_ body: @escaping () -> Void) {
-        if let log, leader != nil, !isAppendable(log, body) { return }
-        body()
     }
 
     private func check(
@@ -59,7 +56,7 @@ extension Replica {
         do throws(Failure) {
             // What can't be written anyway is not worth unpacking.
             let target = try writable(acks)
-            if beingChecked.isEmpty || beingChecked[connection] == nil,
+            if !appends.isValidating(for: connection),
                 let checked = try Self.checked({ () throws(RecordError) in
                     try rules.applyIfCheap(to: batches)
                 })
@@ -70,11 +67,11 @@ extension Replica {
                 return
             }
         } catch {
-            refused(batches, of: terms.principal, with: error)
+            producers.refused(batches, of: terms.principal, with: error)
             completion(.failure(error))
             return
         }
-        beingChecked[connection, default: 0] += 1
+        appends.validationStarted(for: connection)
         let bound = NIOLoopBound(completion, eventLoop: eventLoop)
         let ticket = environment.workers.perform(
             for: connection, maxBytes: rules.maxDecompressedBytes, on: eventLoop
@@ -83,9 +80,8 @@ extension Replica {
                 try Self.checked { () throws(RecordError) in try rules.apply(to: batches) }
             }
         } then: { [self] result in
-            let count = beingChecked[connection, default: 1] - 1
-            beingChecked[connection] = count > 0 ? count : nil
-            whenAppendable { [self] in
+            appends.validationEnded(for: connection)
+            appends.whenReady { [self] in
                 do throws(Failure) {
                     guard let result else {
                         throw Failure(
@@ -95,7 +91,7 @@ extension Replica {
                         try result.get(), to: try writable(acks), at: wallClock, acks: acks,
                         timeout: timeout, terms: terms, completion: bound.value)
                 } catch {
-                    refused(batches, of: terms.principal, with: error)
+                    producers.refused(batches, of: terms.principal, with: error)
                     bound.value(.failure(error))
                 }
             }
@@ -124,12 +120,11 @@ extension Replica {
     ) throws(Failure) {
         let (batches, headers) = try meet(
             terms, checked.batches, checked.headers, in: target.log, of: target.leader)
-        try checkOrder(of: headers, by: terms.principal)
-        try checkNewProducers(in: headers, of: terms.principal)
+        try producers.admit(headers, of: terms.principal)
         let write = try append(
             batches, headers, to: target.log, of: target.leader, at: wallClock,
             timeout: timeout, terms: terms, completion: completion)
-        chargeProducers(in: headers, to: terms.principal)
+        producers.charge(headers, to: terms.principal)
         confirm(write, acks: acks, as: target.leader)
     }
 
@@ -154,7 +149,7 @@ extension Replica {
         }
         // Last, so that a write that can be answered at once is not held up.
         leader?.wakeFollowers()
-        flushIfDue()
+        flusher.recordsAppended()
     }
 
     /// The log, if this broker leads and `acks` can be had.
@@ -193,7 +188,7 @@ extension Replica {
                 let offsets = try log.appendAsLeader(
                     stored, headers, after: admission.duplicates, leaderEpoch: leader.leaderEpoch)
                 (start, end) = (offsets.lowerBound, offsets.upperBound)
-                noteTraffic(bytesIn: stored.readableBytes)
+                traffic.record(bytesIn: stored.readableBytes)
                 withLeader {
                     $0.appended(to: end, lastHeard: leader.lastHeard, now: shard.now)
                 }
@@ -224,7 +219,7 @@ extension Replica {
     func checkWritable() throws(Failure) -> (log: Log, leader: LeadingReplica) {
         let target = try writable(.all)
         if inService?.disk.isFull == true { throw noRoom() }
-        guard isAppendable(target.log) else {
+        guard appends.isReady(target.log) else {
             throw Failure(
                 .leaderNotAvailable, "the end of \(name) is being read; try again in a moment")
         }
@@ -247,10 +242,10 @@ extension Replica {
         ) { _ in }
         if let leader, write.end > highWatermark {
             leader.commitAwaited(to: write.end, now: shard.now)
-            wake()
+            timer.arm()
         }
         leader?.wakeFollowers()
-        flushIfDue()
+        flusher.recordsAppended()
         return write.end
     }
 
@@ -260,7 +255,7 @@ extension Replica {
             return write.completion(.failure(leaderLost()))
         }
         leader.wait(write, in: queue)
-        wake()
+        timer.arm()
     }
 
     /// Gives up on the writes that wait for other replicas, and if `alsoAwaitingDisk` on those that wait for

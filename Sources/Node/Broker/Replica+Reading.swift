@@ -16,10 +16,18 @@ extension Replica {
         leader?.leaderEpoch ?? (byFollower ? follower?.leaderEpoch : nil)
     }
 
-    /// The end of what this replica knows to be committed.
-    var committedEnd: Offset { leader?.highWatermark ?? follower?.highWatermark ?? highWatermark }
+    /// Returns the leader's high watermark, once it is known to be no lower than any earlier leader's (P19).
+    func latestOffset() throws(Failure) -> Offset {
+        guard let latest = leader?.latestOffset else {
+            throw Failure(
+                .offsetNotAvailable,
+                "the new leader of \(name) does not yet know how far its records are committed;"
+                    + " try again in a moment")
+        }
+        return latest
+    }
 
-    /// The same for a client that wants to read.
+    /// Returns the high watermark for a client that wants to read.
     ///
     /// - Throws: why this replica can't serve it.
     func committedEnd(
@@ -30,7 +38,7 @@ extension Replica {
             throw unavailable()
         }
         try check(currentLeaderEpoch, against: leaderEpoch)
-        return committedEnd
+        return highWatermark
     }
 
     /// The end, exclusive, of what clients may read.
@@ -38,29 +46,29 @@ extension Replica {
         guard let log else { return 0 }
         switch isolation {
         case .uncommitted:
-            return BrokenRule.readUncommitted.isBroken ? log.logEndOffset : committedEnd
-        case .committed: return log.lastStableOffset(highWatermark: committedEnd)
+            return BrokenRule.readUncommitted.isBroken ? log.logEndOffset : highWatermark
+        case .committed: return log.lastStableOffset(highWatermark: highWatermark)
         }
     }
 
-    /// The log that may be read from `offset`, and the leader epoch in which that is so.
+    /// Returns the log, if a client may read it from `offset`.
     func readable(
         from offset: Offset, currentLeaderEpoch: LeaderEpoch?, byFollower: Bool = false
-    ) throws(Failure) -> (log: Log, leaderEpoch: LeaderEpoch) {
+    ) throws(Failure) -> Log {
         eventLoop.preconditionInEventLoop()
         guard let log, let leaderEpoch = servingEpoch(byFollower: byFollower) else {
             throw unavailable()
         }
         try check(currentLeaderEpoch, against: leaderEpoch)
         // Only a leader knows that there is no such offset.
-        if leader == nil, offset > committedEnd { throw isBehind(offset) }
+        if leader == nil, offset > highWatermark { throw isBehind(offset) }
         guard offset >= log.logStartOffset, offset <= log.logEndOffset else {
             throw Failure(
                 .offsetOutOfRange,
                 "\(name) has offsets \(log.logStartOffset) to \(log.logEndOffset), not \(offset)")
         }
-        if let error = badRecords.error(at: offset, of: self) { throw error }
-        return (log, leaderEpoch)
+        if let error = repair.failure(at: offset) { throw error }
+        return log
     }
 
     // MARK: Those who wait
@@ -69,7 +77,7 @@ extension Replica {
     func whenReadable(beyond offset: Offset, _ body: @escaping () -> Void) -> WaitToken {
         eventLoop.preconditionInEventLoop()
         let token = WaitToken(offset: offset, body: body)
-        if leader != nil || follower != nil, committedEnd <= offset {
+        if leader != nil || follower != nil, highWatermark <= offset {
             readers.add(token)
         } else {
             eventLoop.assumeIsolated().execute { token.fire() }
@@ -116,7 +124,7 @@ extension Replica {
         Failure(
             .offsetNotAvailable,
             "the replica of \(name) on broker \(environment.nodeID) knows only what is below offset"
-                + " \(committedEnd) to be committed, not yet \(offset); go on at the leader",
+                + " \(highWatermark) to be committed, not yet \(offset); go on at the leader",
             currentLeader: currentLeader)
     }
 

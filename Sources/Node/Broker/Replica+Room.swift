@@ -11,9 +11,8 @@ extension Replica {
     /// The disk has become full, or has room again.
     func roomChanged() {
         correctStanding()
-        guard !isFull, let follower else { return }
         // The fetcher would else ask again only after the pause for a full disk.
-        environment.fetchers.moved(id, leader: follower.leader, to: follower.position)
+        if !isFull { reportFetchPosition() }
     }
 
     /// Has the controller told if it takes this replica, whose log is in service, for offline or full when it is

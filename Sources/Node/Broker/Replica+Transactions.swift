@@ -27,9 +27,10 @@ extension Replica {
     /// Calls `next` once the producer's coordinator has confirmed that this partition is in its open transaction.
     ///
     /// Writes of the same producer stay in their order.
+    /// - Parameter askCoordinator: requests the number of the open transaction, unless the leader knows it already.
     func enlist(
-        _ producer: ProducerEpoch, of transactionalID: String, adds: Bool,
-        by service: TransactionService,
+        _ producer: ProducerEpoch, of transactionalID: String,
+        askCoordinator: @escaping (TransactionGate.Entry, ServiceCall<Int64>) -> Void,
         then next: @escaping (Failure?) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
@@ -37,7 +38,7 @@ extension Replica {
         let entry = TransactionGate.Entry(
             transactionalID: transactionalID, producer: producer, participant: .partition(id))
         leader.admission.admit(entry) { [self] answered in
-            service.enlist(entry, adds: adds, ServiceCall(node: self, on: eventLoop, answered))
+            askCoordinator(entry, ServiceCall(node: self, on: eventLoop, answered))
         } then: { [self] result in
             guard case .failure(let error) = result else { return next(nil) }
             // Producers expect of a partition neither the errors of coordinators, nor that they are fenced for good.
@@ -116,7 +117,7 @@ extension Replica {
         completion: @escaping (Result<Void, Failure>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
-        whenAppendable { [self] in
+        appends.whenReady { [self] in
             do throws(Failure) {
                 let (log, leader) = try writable(.all)
                 try check(leaderEpoch, against: leader.leaderEpoch)
@@ -128,7 +129,7 @@ extension Replica {
                 let write = PendingWrite(
                     end: log.logEndOffset,
                     outcome: ProduceOutcome(baseOffset: log.logEndOffset, count: 0),
-                    deadline: shard.now + ProduceRequest.defaultTimeout
+                    deadline: shard.now + PendingWrite.defaultTimeout
                 ) { completion($0.map { _ in }) }
                 confirm(write, acks: .all, as: leader)
             } catch {

@@ -33,14 +33,14 @@ extension Replica {
     /// Begins to cut the log; until it is back the leader is asked again, but not at once.
     func cut(_ cut: LogCut) -> FollowerReceipt {
         guard case .paused(let opened, _) = pause() else { return .failed }
-        logCut(cut, opened.log)
+        environment.logger.info(
+            "truncating to what the leader has",
+            metadata: [
+                "partition": "\(name)", "from": "\(opened.log.logEndOffset)", "to": "\(cut.end)",
+                "highWatermark": "\(highWatermark)",
+            ])
         opened.disk.threads.run { [self] in
-            let result: Result<Void, LogError>
-            do throws(LogError) {
-                result = .success(try cut.perform(on: opened.log))
-            } catch {
-                result = .failure(error)
-            }
+            let result = Result { () throws(LogError) in try cut.perform(on: opened.log) }
             // A disk that is full, or fails, is not asked again and again.
             let delay: TimeAmount = if case .success = result { .zero } else { .seconds(1) }
             eventLoop.scheduleTask(in: delay) { self.cutEnded(cut, opened, result) }
@@ -61,39 +61,16 @@ extension Replica {
             case .restart(let start):
                 follower.core.restarted(at: start, durableEnd: log.durableOffset)
             }
-            highWatermark = follower.highWatermark
             // Whoever waits for offsets that are gone would wait for ever.
-            for waiter in flushes.takeWaiters() { waiter() }
+            flusher.releaseWaiters()
         }
         manager.opened(self, .success((.sound(opened), highWatermark)))
         if case .failure(let error) = result { followingFailed(error) }
         // That may have taken the log out of service again.
-        guard settings.flushPolicy == .commit, let log = self.log,
+        guard settings.flushPolicy == .commit, follower != nil, let log = self.log,
             log.durableOffset < log.logEndOffset
         else { return }
-        tellDurableEnd()
-    }
-
-    /// The log has records of an epoch in which nobody has led: the header of a batch has rotted, and nothing
-    /// else in the log tells its true epoch.
-    ///
-    /// Every leader's epoch was in the metadata before it appended, and this broker caught up with those
-    /// before it opened any log.
-    func foundUnknownEpoch(after epoch: LeaderEpoch) {
-        guard let inService, let manager, manager.openings.begin() else { return }
-        let end = inService.log.endOffset(for: epoch).endOffset
-        leaveService("\(LogError.damaged(at: end))", .away(.found))
-        // The damage is noted with the log, or the next start would take the epoch for one that a leader had.
-        manager.examine(self, inService, damagedFrom: end)
-    }
-
-    private func logCut(_ cut: LogCut, _ log: Log) {
-        environment.logger.info(
-            "truncating to what the leader has",
-            metadata: [
-                "partition": "\(name)", "from": "\(log.logEndOffset)", "to": "\(cut.end)",
-                "highWatermark": "\(highWatermark)",
-            ])
+        flushAndReport()
     }
 
     /// C10: says which committed records an unclean election has cost.

@@ -36,16 +36,16 @@ extension Replica {
         case .opened(let opened, let highWatermark):
             open(opened, highWatermark: highWatermark)
         case .openedDamaged(let damaged, let highWatermark):
-            tookDamage(damaged, highWatermark: highWatermark)
+            repair.receive(damaged, highWatermark: highWatermark)
         case .openingFailed(let error):
             failedToOpen("\(error)")
         case .diskFailed(let disk, let error):
-            directoryFailed(disk, error)
+            reopener.directoryFailed(disk, error)
         case .roomChanged:
             roomChanged()
         case .damageKnown:
-            damageIsKnown()
+            repair.reportAcknowledged()
         }
-        wake()
+        timer.arm()
     }
 }

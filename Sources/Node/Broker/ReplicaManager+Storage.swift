@@ -181,7 +181,7 @@ extension ReplicaManager {
                     replica.handle(.openingFailed(error))
                     environment.unreadableLogs.set(
                         error.isUnreadable ? error : nil, for: replica.name)
-                    if Self.mayPass(error) { replica.openAgainLater() }
+                    if Self.mayPass(error) { replica.reopener.reopenLater() }
                 }
                 openings.end()
             }

@@ -52,12 +52,10 @@ extension ReplicaManager {
 extension Replica {
     /// Lets go of the log if it is damaged and has no records at all.
     fileprivate func giveUpEmptyLog() -> OpenedLog? {
-        guard case .offline(let outage) = phase,
-            case .damaged(let damaged, _, _) = outage.place, damaged.opened.log.byteCount == 0
-        else { return nil }
+        guard repair.corruptLog?.opened.log.byteCount == 0 else { return nil }
         // What was known of this log says nothing about the one that replaces it.
-        abandonedLog = nil
-        return giveDamagedLogAway()?.opened
+        reopener.forgetAbandonedLog()
+        return repair.takeCorruptLog()?.opened
     }
 }
 

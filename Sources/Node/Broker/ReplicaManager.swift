@@ -378,9 +378,7 @@ final class ReplicaManager: @unchecked Sendable {
             (id.topic.low &+ UInt64(truncatingIfNeeded: id.partition)) % UInt64(shards.count))
         let shard = shards[slot]
         let replica = Replica(
-            id: id, topic: topic, shard: shard, environment: environment, settings: settings)
-        replica.manager = self
-        replica.mayMetadataBeOlder = mayMetadataBeOlder
+            id: id, topic: topic, shard: shard, manager: self, settings: settings)
         index.value.withLock { index in
             index.byID[id] = replica
             index.byName[topic, default: [:]][id.partition] = replica

@@ -2,19 +2,17 @@ import Essentials
 import Replication
 import Storage
 
-/// The answer to one question after an offset; waits for the disk if it must.
-///
-/// On the replica's event loop only.
-final class ReplicaOffsets: @unchecked Sendable {
+/// One offset lookup on a partition's leader, which may wait for the disk.
+final class ReplicaOffsets: LogReader, @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 
-    private let replica: Replica
+    let replica: Replica
     private let query: OffsetQuery
     private let currentLeaderEpoch: LeaderEpoch?
     private let isolation: ReadIsolation
     private var completion: ((Result<OffsetOutcome, Failure>) -> Void)?
-    private var ticket: DiskReads.Ticket?
-    /// While the newest record is looked for: what is known of it.
+    var suspendedRead: SuspendedRead<TimedOffset>?
+    /// The progress of a search for the record with the largest timestamp.
     private var newestSearch = NewestRecordSearch()
     private var newest: TimedOffset?
 
@@ -32,117 +30,76 @@ final class ReplicaOffsets: @unchecked Sendable {
     }
 
     func start() {
-        attempt { () throws(Failure) in
+        newestSearch = NewestRecordSearch()
+        newest = nil
+        step()
+    }
+
+    /// Drops the request; the completion is not called.
+    func cancel() {
+        completion = nil
+        suspendedRead?.cancel()
+    }
+
+    private func step() {
+        do throws(Failure) {
             guard let log = replica.log, let leaderEpoch = replica.leader?.leaderEpoch else {
                 throw replica.unavailable()
             }
             try replica.check(currentLeaderEpoch, against: leaderEpoch)
-            var outcome = OffsetOutcome(leaderEpoch: leaderEpoch)
             switch query {
-            case .earliest:
-                outcome.offset = log.logStartOffset
-                complete(.success(outcome))
-            case .latest:
-                outcome.offset = try latestOffset()
-                complete(.success(outcome))
+            case .earliest: succeed(log.logStartOffset)
+            case .latest: succeed(try latestOffset())
+            case .timestamp(let timestamp): find(timestamp, below: try latestOffset(), in: log)
+            case .record(let offset): find(.min, from: offset, below: try latestOffset(), in: log)
             case .newest:
-                newestSearch = NewestRecordSearch()
-                newest = nil
-                try findNewest(on: log, leaderEpoch)
-            case .timestamp(let timestamp):
                 let end = try latestOffset()
-                try go(on: log, leaderEpoch) { () throws(LogError) in
-                    try log.findCached(timestamp: timestamp, below: end)
+                guard let question = newestSearch.question else {
+                    return succeed(newest?.offset, timestamp: newest?.timestamp)
                 }
-            case .record(let offset):
-                let end = try latestOffset()
-                try go(on: log, leaderEpoch) { () throws(LogError) in
-                    try log.findCached(timestamp: .min, from: offset, below: end)
+                switch question {
+                case .last: find(.min, from: end + -1, below: end, in: log)
+                case .since(let timestamp): find(timestamp, below: end, in: log)
                 }
             }
-        }
-    }
-
-    /// Nobody wants the answer any more.
-    func cancel() {
-        completion = nil
-        ticket?.cancel()
-    }
-
-    private func findNewest(on log: Log, _ epoch: LeaderEpoch) throws(Failure) {
-        let end = try latestOffset()
-        guard let question = newestSearch.question else { return complete(newest, epoch) }
-        try go(on: log, epoch) { () throws(LogError) in
-            switch question {
-            case .last: try log.findCached(timestamp: .min, from: end + -1, below: end)
-            case .since(let time): try log.findCached(timestamp: time, below: end)
-            }
+        } catch {
+            readFailed(error)
         }
     }
 
     private func latestOffset() throws(Failure) -> Offset {
-        guard let latest = replica.leader?.latestOffset else {
-            throw Failure(
-                .offsetNotAvailable,
-                "the new leader of \(replica.name) does not yet know how far its records are"
-                    + " committed; try again in a moment")
-        }
+        let latest = try replica.latestOffset()
         return isolation == .committed ? min(latest, replica.readableEnd(.committed)) : latest
     }
 
-    private func go(
-        on log: Log, _ epoch: LeaderEpoch, _ search: () throws(LogError) -> LogRead<TimedOffset>
-    ) throws(Failure) {
-        let result: LogRead<TimedOffset>
-        do throws(LogError) {
-            result = try search()
-        } catch {
-            throw replica.readFailed(error)
-        }
-        switch result {
-        case .found(let found):
-            guard case .newest = query else { return complete(found, epoch) }
-            if newestSearch.question != .last { newest = found ?? newest }
-            newestSearch.heard(found?.timestamp)
-            try findNewest(on: log, epoch)
-        case .needsDisk(let cold):
-            guard let disk = replica.opened?.disk else { throw replica.unavailable() }
-            ticket = disk.reads.perform(
-                cold, of: ObjectIdentifier(replica), on: replica.eventLoop
-            ) { outcome in
-                self.resume(outcome, log, epoch)
-            }
+    private func find(_ timestamp: Int64, from start: Offset = 0, below end: Offset, in log: Log) {
+        read(log) { () throws(LogError) in
+            try log.findCached(timestamp: timestamp, from: start, below: end)
         }
     }
 
-    private func resume(
-        _ outcome: ColdRead<TimedOffset>.Outcome, _ log: Log, _ epoch: LeaderEpoch
-    ) {
-        guard completion != nil else { return }
-        guard replica.log === log, replica.leader?.leaderEpoch == epoch else { return start() }
-        attempt { () throws(Failure) in
-            try go(on: log, epoch) { () throws(LogError) in try log.resume(outcome) }
+    func restartRead() { start() }
+
+    func readFailed(_ failure: Failure) { complete(.failure(failure)) }
+
+    func readCompleted(_ found: TimedOffset?, in log: Log) {
+        guard case .newest = query else {
+            return succeed(found?.offset, timestamp: found?.timestamp)
         }
+        if newestSearch.question != .last { newest = found ?? newest }
+        newestSearch.heard(found?.timestamp)
+        step()
     }
 
-    private func attempt(_ body: () throws(Failure) -> Void) {
-        do throws(Failure) {
-            try body()
-        } catch {
-            complete(.failure(error))
+    private func succeed(_ offset: Offset?, timestamp: Int64? = nil) {
+        guard let epoch = replica.leader?.leaderEpoch else {
+            return readFailed(replica.unavailable())
         }
-    }
-
-    private func complete(_ found: TimedOffset?, _ epoch: LeaderEpoch) {
-        complete(
-            .success(
-                OffsetOutcome(
-                    offset: found?.offset, timestamp: found?.timestamp, leaderEpoch: epoch)))
+        complete(.success(OffsetOutcome(offset: offset, timestamp: timestamp, leaderEpoch: epoch)))
     }
 
     private func complete(_ result: Result<OffsetOutcome, Failure>) {
-        let completion = completion
-        self.completion = nil
+        let completion = completion.take()
         completion?(result)
     }
 }

@@ -115,3 +115,42 @@ enum ClosedReplica {
     /// Whoever has the log now sees to it; or the replica was closed before.
     case nothing
 }
+
+/// What a replica has in its current phase.
+extension Replica {
+    /// The log and its disk while they are in service.
+    var inService: OpenedLog? {
+        if case .open(let opened, _) = phase { opened } else { nil }
+    }
+
+    /// The log while it is in service.
+    var log: Log? { inService?.log }
+
+    /// The log and its disk while the log is open here, in service or not.
+    var opened: OpenedLog? {
+        if case .here(let opened, _)? = outage?.place { opened } else { inService }
+    }
+
+    var leader: LeadingReplica? {
+        if case .leading(let leader) = phase.role { leader } else { nil }
+    }
+
+    var follower: FollowingReplica? {
+        if case .following(let follower) = phase.role { follower } else { nil }
+    }
+
+    var outage: ReplicaOutage? {
+        if case .offline(let outage) = phase { outage } else { nil }
+    }
+
+    /// Why the replica is offline; `nil` if it is not.
+    var offlineReason: String? { outage?.reason }
+
+    var isClosed: Bool {
+        if case .closed = phase { true } else { false }
+    }
+
+    var isAheadOfMetadata: Bool {
+        if case .aheadOfMetadata = phase.role { true } else { false }
+    }
+}

@@ -6,11 +6,11 @@ import Storage
 
 /// One read of committed batches for a consumer.
 ///
-/// Waits for memory and for the disk, if it must, but not for records. On the replica's event loop only.
-final class ReplicaRead: @unchecked Sendable {
+/// It may wait for memory and for the disk, but not for new records.
+final class ReplicaRead: LogReader, @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 
-    private let replica: Replica
+    let replica: Replica
     private let offset: Offset
     private let maxBytes: Int
     private let currentLeaderEpoch: LeaderEpoch?
@@ -21,14 +21,13 @@ final class ReplicaRead: @unchecked Sendable {
     private var completion: ((Result<FetchOutcome, Failure>) -> Void)?
     private var share: MemoryBudget.Share?
     private var waiter: MemoryBudget.Waiter?
-    private var ticket: DiskReads.Ticket?
+    var suspendedRead: SuspendedRead<ReadBatches>?
 
     /// - Parameters:
-    ///   - byFollower: whether a follower is to serve the read, too.
+    ///   - byFollower: whether a follower may serve the read.
     ///   - waitsForMemory: otherwise nothing is read if there is no memory for it now.
-    ///   - owner: the connection that the answer goes to.
-    ///   - completion: called once, unless the read is cancelled; before `start` returns if all is in
-    ///     memory.
+    ///   - owner: the connection that the response goes to.
+    ///   - completion: called once, unless the read is cancelled; before `start` returns if the data is cached.
     init(
         of replica: Replica, from offset: Offset, maxBytes: Int, currentLeaderEpoch: LeaderEpoch?,
         isolation: ReadIsolation = .uncommitted, byFollower: Bool = false,
@@ -47,28 +46,29 @@ final class ReplicaRead: @unchecked Sendable {
     }
 
     func start() {
-        attempt { () throws(Failure) in
-            let (log, leaderEpoch) = try replica.readable(
+        let log: Log
+        do throws(Failure) {
+            log = try replica.readable(
                 from: offset, currentLeaderEpoch: currentLeaderEpoch, byFollower: byFollower)
-            let end = replica.readableEnd(isolation)
-            guard offset < end else { return finish(nil) }
-            guard let share = takeMemory() else {
-                if !waitsForMemory { finish(nil) }
-                return
-            }
-            try go(on: log, leaderEpoch) { () throws(LogError) in
-                try log.readCached(
-                    from: offset, below: end,
-                    maxBytes: min(maxBytes, share.byteCount))
-            }
+        } catch {
+            return readFailed(error)
+        }
+        let end = replica.readableEnd(isolation)
+        guard offset < end else { return readCompleted(nil, in: log) }
+        guard let share = takeMemory() else {
+            if !waitsForMemory { readCompleted(nil, in: log) }
+            return
+        }
+        read(log, at: offset) { () throws(LogError) in
+            try log.readCached(from: offset, below: end, maxBytes: min(maxBytes, share.byteCount))
         }
     }
 
-    /// Nobody wants the answer any more.
+    /// Drops the request; the completion is not called.
     func cancel() {
         completion = nil
         waiter?.cancel()
-        ticket?.cancel()
+        suspendedRead?.cancel()
         share = nil
     }
 
@@ -95,55 +95,16 @@ final class ReplicaRead: @unchecked Sendable {
         }
     }
 
-    private func go(
-        on log: Log, _ epoch: LeaderEpoch, _ read: () throws(LogError) -> LogRead<ReadBatches>
-    ) throws(Failure) {
-        let result: LogRead<ReadBatches>
-        do throws(LogError) {
-            result = try read()
-        } catch {
-            throw replica.readFailed(error, at: offset)
-        }
-        switch result {
-        case .found(let batches):
-            finish(batches)
-        case .needsDisk(let cold):
-            guard let disk = replica.opened?.disk else { throw replica.unavailable() }
-            ticket = disk.reads.perform(
-                cold, of: ObjectIdentifier(replica), on: replica.eventLoop
-            ) { outcome in
-                self.resume(outcome, log, epoch)
-            }
-        }
-    }
+    func restartRead() { start() }
 
-    private func resume(
-        _ outcome: ColdRead<ReadBatches>.Outcome, _ log: Log, _ epoch: LeaderEpoch
-    ) {
-        guard completion != nil else { return }
-        // Another leader epoch, or another log: what was read may not be what is committed now.
-        guard replica.log === log, replica.servingEpoch(byFollower: byFollower) == epoch else {
-            return start()
-        }
-        attempt { () throws(Failure) in
-            try go(on: log, epoch) { () throws(LogError) in try log.resume(outcome) }
-        }
-    }
+    func readFailed(_ failure: Failure) { complete(.failure(failure)) }
 
-    private func attempt(_ body: () throws(Failure) -> Void) {
-        do throws(Failure) {
-            try body()
-        } catch {
-            complete(.failure(error))
+    func readCompleted(_ batches: ReadBatches?, in log: Log) {
+        guard let leaderEpoch = replica.servingEpoch(byFollower: byFollower) else {
+            return readFailed(replica.unavailable())
         }
-    }
-
-    private func finish(_ batches: ReadBatches?) {
-        guard let log = replica.log,
-            let leaderEpoch = replica.servingEpoch(byFollower: byFollower)
-        else { return complete(.failure(replica.unavailable())) }
         var outcome = FetchOutcome(
-            batches: ByteBuffer(), highWatermark: replica.committedEnd,
+            batches: ByteBuffer(), highWatermark: replica.highWatermark,
             logStartOffset: log.logStartOffset, leaderEpoch: leaderEpoch)
         if isolation == .committed { outcome.lastStableOffset = replica.readableEnd(isolation) }
         if let batches, batches.bytes.readableBytes > 0 {

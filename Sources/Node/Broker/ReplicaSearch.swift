@@ -5,28 +5,29 @@ import Records
 import Replication
 import Storage
 
-/// One call of a search in a leader's log, as a row of short steps so that others have their turns between them.
+/// One search request on a leader's log, split into short steps so that other work runs between them.
 ///
-/// In each step a thread of `DiskReads` sifts a part of the log, and `RecordWorkers` parse and unpack the batches that
-/// it has kept, if there are any. The replica's event loop only hands the work on.
-final class ReplicaSearch: @unchecked Sendable {
+/// In each step a thread of `DiskReads` filters a part of the log, and `RecordWorkers` parse and decompress the batches that
+/// it has kept, if there are any. The replica's event loop only dispatches the work.
+final class ReplicaSearch: LogReader, @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 
     private let request: SearchRequest
-    private let replica: Replica
+    let replica: Replica
     private let owner: ObjectIdentifier
     private var completion: ((Result<SearchOutcome, Failure>) -> Void)?
     private var found: RecordSearch
-    /// What is looked through, as far as the log had it at the start.
+    /// The offsets to scan, limited to what the log held at the start.
     private var offsets = Offset(0)..<Offset(0)
-    /// Everything below is done.
+    /// The next offset to scan.
     private var position = Offset(0)
     private var deadline = NIODeadline.distantFuture
     private var readBytes = 0
-    /// Stands for the batches that are kept from one thread to the next, and in the end for the hits.
+    /// The memory for the batches that pass between threads, and finally for the hits.
     private var share: MemoryBudget.Share?
-    /// Gives up what the search waits for.
+    /// Cancels the wait for memory or for a worker.
     private var giveUp: (() -> Void)?
+    var suspendedRead: SuspendedRead<SiftedBatches>?
 
     /// No step begins after this time, so that the caller sees progress.
     private static let maxTime = TimeAmount.milliseconds(250)
@@ -34,7 +35,7 @@ final class ReplicaSearch: @unchecked Sendable {
     private static let keptBytesOfStep = 1 << 20
 
     /// - Parameters:
-    ///   - owner: the connection that the answer goes to.
+    ///   - owner: the connection that the response goes to.
     ///   - completion: called once, unless the search is cancelled.
     init(
         _ request: SearchRequest, in replica: Replica, owner: ObjectIdentifier,
@@ -50,12 +51,7 @@ final class ReplicaSearch: @unchecked Sendable {
 
     func start() {
         attempt { log throws(Failure) in
-            guard replica.leader?.latestOffset != nil else {
-                throw Failure(
-                    .offsetNotAvailable,
-                    "the new leader of \(replica.name) does not yet know how far its records are"
-                        + " committed; try again in a moment")
-            }
+            _ = try replica.latestOffset()
             let end = max(0, min(request.toOffset, replica.readableEnd(request.isolation)))
             position = min(max(request.fromOffset, log.logStartOffset), end)
             offsets = position..<end
@@ -71,10 +67,11 @@ final class ReplicaSearch: @unchecked Sendable {
         }
     }
 
-    /// Nobody wants the answer any more.
+    /// Drops the request; the completion is not called.
     func cancel() {
         completion = nil
         share = nil
+        suspendedRead?.cancel()
         giveUp.take()?()
     }
 
@@ -87,8 +84,8 @@ final class ReplicaSearch: @unchecked Sendable {
     }
 
     private func step(in log: Log) throws(Failure) {
-        if let error = replica.badRecords.error(at: position, of: replica) { throw error }
-        try go(on: log) { () throws(LogError) in
+        if let error = replica.repair.failure(at: position) { throw error }
+        read(log, at: position) { () throws(LogError) in
             try log.sift(
                 from: position, below: offsets.upperBound,
                 readable: replica.readableEnd(request.isolation), filter: request.filter,
@@ -97,30 +94,15 @@ final class ReplicaSearch: @unchecked Sendable {
         }
     }
 
-    private func go(
-        on log: Log, _ sift: () throws(LogError) -> LogRead<SiftedBatches>
-    ) throws(Failure) {
-        let result: LogRead<SiftedBatches>
-        do throws(LogError) {
-            result = try sift()
-        } catch {
-            throw replica.readFailed(error, at: position)
-        }
-        switch result {
-        case .found(let sifted):
+    func restartRead() {
+        attempt { log throws(Failure) in try step(in: log) }
+    }
+
+    func readFailed(_ failure: Failure) { complete(.failure(failure)) }
+
+    func readCompleted(_ sifted: SiftedBatches?, in log: Log) {
+        attempt { log throws(Failure) in
             try examine(sifted ?? SiftedBatches(end: offsets.upperBound), of: log)
-        case .needsDisk(let cold):
-            guard let disk = replica.opened?.disk else { throw replica.unavailable() }
-            let ticket = disk.reads.perform(
-                cold, of: ObjectIdentifier(replica), on: replica.eventLoop
-            ) { outcome in
-                self.attempt { current throws(Failure) in
-                    // The replica has moved to another directory meanwhile.
-                    guard current === log else { return try self.step(in: current) }
-                    try self.go(on: log) { () throws(LogError) in try log.resume(outcome) }
-                }
-            }
-            giveUp = { ticket.cancel() }
         }
     }
 
@@ -128,7 +110,7 @@ final class ReplicaSearch: @unchecked Sendable {
         let rest = position..<offsets.upperBound
         let aborted = try abortedRecords(among: sifted, of: log)
         guard sifted.batches.readableBytes > 0 else {
-            // In a later turn, since any number of segments may be passed over at once.
+            // In a later turn, since any number of segments may be skipped at once.
             return replica.eventLoop.executeYielding { self.advance(past: sifted, stoppedAt: nil) }
         }
         let ticket = replica.environment.workers.perform(
@@ -167,7 +149,7 @@ final class ReplicaSearch: @unchecked Sendable {
         }
     }
 
-    /// - Parameter stop: where the batches that were kept have yet to be looked through.
+    /// - Parameter stop: the first offset of the kept batches that has not been scanned.
     private func advance(past sifted: SiftedBatches, stoppedAt stop: Offset?) {
         attempt { log throws(Failure) in
             position = min(stop ?? sifted.end, offsets.upperBound)
@@ -179,7 +161,7 @@ final class ReplicaSearch: @unchecked Sendable {
         }
     }
 
-    /// Goes on if the search is still wanted and this replica still leads.
+    /// Runs `body` if the search is not cancelled and this replica still leads.
     private func attempt(_ body: (Log) throws(Failure) -> Void) {
         guard completion != nil else { return }
         do throws(Failure) {

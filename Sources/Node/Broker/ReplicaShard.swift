@@ -108,14 +108,8 @@ final class ReplicaShard: @unchecked Sendable {
             let replicas = awake
             awake = []
             for replica in replicas {
-                replica.isAwake = false
-                replica.tick(now: now)
-                if replica.isDue(before: now + Self.nearby) {
-                    replica.wake()
-                } else if !replica.isAwake, !replica.isDozing, replica.waitsForTime {
-                    replica.isDozing = true
-                    dozing.append(replica)
-                }
+                let isDeferred = replica.timer.fire(now: now, horizon: now + Self.nearby)
+                if isDeferred { dozing.append(replica) }
             }
         }
     }
@@ -123,13 +117,10 @@ final class ReplicaShard: @unchecked Sendable {
     private func endDoze() {
         let replicas = dozing
         dozing = []
-        for replica in replicas {
-            replica.isDozing = false
-            replica.wake()
-        }
+        for replica in replicas { replica.timer.endDeferral() }
     }
 
-    /// Has `replica` tick until nothing there waits for time any more; see `Replica.wake`.
+    /// Has `replica` tick until nothing there waits for time any more; see `ReplicaTimer.arm`.
     func tick(_ replica: Replica) {
         eventLoop.preconditionInEventLoop()
         awake.append(replica)
@@ -174,7 +165,7 @@ final class ReplicaShard: @unchecked Sendable {
     /// - Parameter wallClock: milliseconds since 1970.
     func retain(wallClock: Int64) {
         eventLoop.preconditionInEventLoop()
-        for replica in replicas.values { replica.retain(wallClock: wallClock) }
+        for replica in replicas.values { replica.retention.enforce(wallClock: wallClock) }
     }
 
     /// Has the traffic of `replica` looked at until there is none any more.
@@ -183,7 +174,7 @@ final class ReplicaShard: @unchecked Sendable {
         busy.append(replica)
     }
 
-    /// The loads that differ noticeably from what was told last; see `Replica.takeLoad`.
+    /// The loads that differ noticeably from what was told last; see `ReplicaTraffic.takeLoad`.
     ///
     /// - Parameter ofAll: also replicas are looked at that have no traffic.
     func takeLoads(
@@ -192,12 +183,12 @@ final class ReplicaShard: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         var loads: [LoadReport.Partition] = []
         for replica in ofAll ? Array(replicas.values) : busy {
-            guard let load = replica.takeLoad(isComplete: isComplete, atLeast: gap) else {
+            guard let load = replica.traffic.takeLoad(isComplete: isComplete, atLeast: gap) else {
                 continue
             }
             loads.append(LoadReport.Partition(id: replica.id, load: load))
         }
-        busy.removeAll { $0.traffic == nil || $0.isClosed }
+        busy.removeAll { !$0.traffic.isActive || $0.isClosed }
         return loads
     }
 
@@ -210,7 +201,7 @@ final class ReplicaShard: @unchecked Sendable {
         for replica in replicas.values {
             if epochFiles > 0, replica.inService?.log.askForEpochFile() == true {
                 epochFiles -= 1
-                replica.flushSoon()
+                replica.flusher.schedule()
             }
             guard let disk = replica.inService?.disk, let checkpoint = replica.takeCheckpoint()
             else { continue }
@@ -323,7 +314,7 @@ final class ReplicaShard: @unchecked Sendable {
         }
     }
 
-    /// Has `Replica.takeDueFlush` called at the end of this turn of the loop.
+    /// Has `ReplicaFlusher.takeScheduled` called at the end of this turn of the loop.
     func flushSoon(_ replica: Replica) {
         eventLoop.preconditionInEventLoop()
         unflushed.append(replica)
@@ -336,7 +327,7 @@ final class ReplicaShard: @unchecked Sendable {
         unflushed = []
         var flushes: [(flusher: LogFlusher, tickets: [LogFlusher.Flush])] = []
         for replica in replicas {
-            guard let (ticket, flusher) = replica.takeDueFlush() else { continue }
+            guard let (ticket, flusher) = replica.flusher.takeScheduled() else { continue }
             let completion: LogFlusher.Completion = { result in
                 self.note(FlushResult(replica: replica, ticket: ticket, result: result))
             }
@@ -364,7 +355,7 @@ final class ReplicaShard: @unchecked Sendable {
             defer { results = [] }
             return results
         }
-        for flush in results { flush.replica.flushEnded(flush.ticket, flush.result) }
+        for flush in results { flush.replica.flusher.completed(flush.ticket, flush.result) }
         // What was appended meanwhile need not wait for another turn.
         flushDue()
     }

@@ -18,7 +18,8 @@ struct DeleteRecordsRequest: PartitionRequest {
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<Offset>
     ) {
         replica.eventLoop.runNow {
-            replica.deleteRecords(before: before, timeout: min(timeout, .maxRequestWait)) {
+            replica.retention.deleteRecords(before: before, timeout: min(timeout, .maxRequestWait))
+            {
                 call.complete($0)
             }
         }

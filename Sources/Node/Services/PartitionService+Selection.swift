@@ -28,7 +28,7 @@ extension PartitionService {
         do throws(Failure) {
             log = try replica.readable(
                 from: request.offset, currentLeaderEpoch: request.currentLeaderEpoch
-            ).log
+            )
             try replica.check(LastRead(request))
         } catch {
             // The reader is to hear of this from the leader.

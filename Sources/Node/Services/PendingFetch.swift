@@ -193,7 +193,7 @@ final class PendingFetch: @unchecked Sendable {
         conclude()
         if case .success(let outcome) = result, outcome.batches.readableBytes > 0 {
             replica.environment.servedBytes.add(outcome.batches.readableBytes)
-            replica.noteTraffic(bytesOut: outcome.batches.readableBytes)
+            replica.traffic.record(bytesOut: outcome.batches.readableBytes)
         }
         let standing = standing()
         guard !standing.isFenced else {

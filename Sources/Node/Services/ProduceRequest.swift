@@ -9,7 +9,7 @@ internal import NIOCore
 struct ProduceRequest: PartitionRequest {
     static let isRefusedWhenFenced = false
     static let operation = AccessOperation.write
-    static let defaultTimeout = Duration.seconds(30)
+    static let defaultTimeout = PendingWrite.defaultTimeout
 
     var partition: PartitionName
     /// Whole batches, as they are stored.
@@ -39,10 +39,11 @@ struct ProduceRequest: PartitionRequest {
                         + " both and are marked as transactional")
             }
             replica.eventLoop.runNow {
-                replica.enlist(producer, of: id, adds: terms.addsPartition, by: transactions) {
-                    refusal in
+                replica.enlist(producer, of: id) { entry, confirmation in
+                    transactions.enlist(entry, adds: terms.addsPartition, confirmation)
+                } then: { refusal in
                     guard let refusal else { return append(to: replica, call) }
-                    replica.refused(batches, of: call.caller.principal, with: refusal)
+                    replica.producers.refused(batches, of: call.caller.principal, with: refusal)
                     call.fail(refusal)
                 }
             }

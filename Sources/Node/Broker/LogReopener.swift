@@ -1,0 +1,150 @@
+import Essentials
+import Logging
+import NIOCore
+import Replication
+import Storage
+
+/// Retries a log that is unreadable, that could not be opened, or whose log directory has failed.
+///
+/// S15: an I/O error says nothing about the bytes on the disk. So it never leads to the corruption marker, to
+/// `DATA_LOSS`, or to advice to delete records. Readers get a retriable error, and the replica keeps rereading the file.
+///
+/// A bad sector must heal too. After `maxFailedReads` in a row the replica gives up the unreadable records, but only
+/// through `CorruptionRepair`, which truncates nothing until a live leader has shown that it has them. If the partition
+/// loses its leader before that, the replica goes back to retrying.
+///
+/// S16: `ReplicaDisks.reopen` brings a failed directory back, and `AbandonedLog` decides which records are kept.
+struct LogReopener: ReplicaComponent {
+    struct State {
+        fileprivate var failures = 0
+        fileprivate var isRetryingRead = false
+        /// What was known about the log when its directory failed; `nil` once the log is in service again.
+        fileprivate var abandoned: AbandonedLog?
+    }
+
+    private static let maxFailedReads = 3
+
+    let replica: Replica
+
+    /// The number of consecutive failures to open or repair the log.
+    var failures: Int { replica.reopenState.failures }
+
+    /// Counts a failure to open or repair the log, and returns the delay before the next attempt.
+    func backOff() -> TimeAmount {
+        replica.reopenState.failures += 1
+        return ReplicaManager.pause(after: failures)
+    }
+
+    func resetBackoff() {
+        replica.reopenState.failures = 0
+    }
+
+    func logEnteredService() {
+        resetBackoff()
+        forgetAbandonedLog()
+    }
+
+    func forgetAbandonedLog() {
+        replica.reopenState.abandoned = nil
+    }
+
+    // MARK: Reopening
+
+    /// Abandons the log if it is open in `disk`, which has failed.
+    ///
+    /// A log that a storage thread holds is abandoned when that thread returns it.
+    func directoryFailed(_ disk: ReplicaDisk, _ error: LogError) {
+        guard let held = replica.repair.corruptLog?.opened ?? replica.opened, held.disk === disk
+        else { return }
+        abandon(held, "\(error)")
+    }
+
+    /// Leaves service, drops a log whose directory has failed, and starts to retry opening it.
+    func abandon(_ opened: OpenedLog, _ reason: String) {
+        // Nothing is confirmed after this, so the durable end covers all that the replica has confirmed.
+        let log = opened.log.abandon(keepsUnsynced: replica.flusher.hasConfirmedUnsynced)
+        // If the directory failed again before the log was back in service, the first facts still hold.
+        if replica.reopenState.abandoned == nil { replica.reopenState.abandoned = log }
+        replica.repair.cancelProbe()
+        replica.failedToOpen(reason)
+        reopenLater()
+    }
+
+    /// Opens the log again after a backoff.
+    func reopenLater() {
+        eventLoop.scheduleTask(in: backOff()) {
+            guard let manager = replica.manager, case .unopened(let damage)? = replica.outage?.place
+            else { return }
+            let abandoned = replica.reopenState.abandoned
+            let leads = assignment?.leader == environment.nodeID
+            // Followers may hold records of this leader epoch that the reopened log lacks. Leading on in it would
+            // put other records at the same offset and epoch, which no follower could detect (P6). So the log stays
+            // closed until the controller has ended the epoch, which it does when it receives the offline report.
+            if abandoned != nil, leads { return reopenLater() }
+            replica.updateOutage(.away(damage))
+            // S15: the log may end at an unreadable batch only if another broker leads, to serve the rest again.
+            let givesUp = failures >= Self.maxFailedReads && assignment?.leader != nil && !leads
+            let recovery = RecoveryOptions(failsIfUnreadable: !givesUp, abandoned: abandoned)
+            manager.controlLoop.execute {
+                manager.open([replica], isUrgent: true, recovery: recovery)
+            }
+        }
+    }
+
+    /// Closes a log that was waiting for a repair because of `error`, and retries to open all of it.
+    func reopenUnreadableLog(after error: LogError) {
+        guard let manager = replica.manager, manager.openings.begin() else { return }
+        guard let log = replica.repair.takeCorruptLog()?.opened.log else {
+            return manager.openings.end()
+        }
+        environment.onPool {
+            try? log.close(clean: false)
+            eventLoop.execute {
+                // S16: the directory may fail before the log is opened again, and lose its unsynced records.
+                if replica.flusher.hasConfirmedUnsynced, replica.reopenState.abandoned == nil {
+                    replica.reopenState.abandoned = log.abandon(keepsUnsynced: true)
+                }
+                manager.opened(replica, .failure(error))
+            }
+        }
+    }
+
+    // MARK: Rereading
+
+    /// Starts to retry a read that has failed while the log is in service.
+    func foundUnreadable(_ error: LogError) {
+        guard let opened = replica.inService, !replica.reopenState.isRetryingRead,
+            case .io(let cause) = error
+        else { return }
+        replica.reopenState.isRetryingRead = true
+        environment.unreadableLogs.set(error, for: name)
+        environment.logger.warning(
+            "a log is unreadable for now; retrying",
+            metadata: ["partition": "\(name)", "error": "\(error)"])
+        let file = UnreadableFile(cause, in: opened.disk.directory.fileSystem)
+        reread(file, of: opened.log, after: error, failures: 1)
+    }
+
+    private func reread(_ file: UnreadableFile, of log: Log, after error: LogError, failures: Int) {
+        eventLoop.scheduleTask(in: ReplicaManager.pause(after: failures)) {
+            guard replica.log === log else { return stopRereading() }
+            environment.onPool {
+                var file = file
+                let isUnreadable = file.isStillUnreadable()
+                eventLoop.execute { [file] in
+                    guard isUnreadable, replica.log === log else { return stopRereading() }
+                    guard failures + 1 >= Self.maxFailedReads, !replica.isLastHolder else {
+                        return reread(file, of: log, after: error, failures: failures + 1)
+                    }
+                    stopRereading()
+                    replica.repair.verifyLog("\(error)", isCorrupt: false)
+                }
+            }
+        }
+    }
+
+    private func stopRereading() {
+        replica.reopenState.isRetryingRead = false
+        environment.unreadableLogs.set(nil, for: name)
+    }
+}

@@ -1,0 +1,129 @@
+import Configuration
+import Essentials
+import NIOCore
+import Replication
+import Storage
+
+/// Makes a replica's log durable, as its `flush.policy` requires.
+///
+/// One flush runs at a time, and the next one covers everything that was appended meanwhile (group commit). The shard
+/// submits the flushes; the only result that the rest of the replica sees is `Replica.madeDurable`.
+struct ReplicaFlusher: ReplicaComponent {
+    struct State {
+        /// Whether the shard calls `takeScheduled` at the end of this turn of the event loop.
+        fileprivate var isScheduled = false
+        fileprivate var isFlushing = false
+        /// Whether a flush was requested while another one was running, and has not started yet.
+        fileprivate var needsAnother = false
+        fileprivate var hasConfirmedUnsynced = false
+        fileprivate var waiters: [(end: Offset, body: () -> Void)] = []
+        /// When the last flush started, from which `flush.policy=interval` counts.
+        fileprivate var intervalStart = MonotonicTime.zero
+        /// The end offset of the last flush that started.
+        fileprivate var requestedEnd: Offset = 0
+
+        /// Marks a flush as running; if one is running already, returns false and requests another after it.
+        mutating func begin() -> Bool {
+            needsAnother = isFlushing
+            isFlushing = true
+            return !needsAnother
+        }
+    }
+
+    let replica: Replica
+
+    /// Whether `flush.policy` has ever let this replica confirm records before they were durable.
+    var hasConfirmedUnsynced: Bool { replica.flushState.hasConfirmedUnsynced }
+
+    func logOpened(_ log: Log) {
+        replica.flushState.intervalStart = shard.now
+        replica.flushState.requestedEnd = log.durableOffset
+    }
+
+    /// Prepares for `settings`, which are about to replace the replica's.
+    func willApply(_ settings: ReplicaSettings) {
+        if settings.flushPolicy == .interval, replica.settings.flushPolicy != .interval {
+            replica.flushState.intervalStart = shard.now
+        }
+        if settings.flushPolicy != .commit { replica.flushState.hasConfirmedUnsynced = true }
+    }
+
+    // MARK: Requesting flushes
+
+    /// Starts a flush at the end of this turn of the event loop, or after the running flush.
+    ///
+    /// The flushes of all partitions of the loop are submitted together, so that they wake one thread.
+    func schedule() {
+        guard !replica.flushState.isScheduled else { return }
+        replica.flushState.isScheduled = true
+        shard.flushSoon(replica)
+    }
+
+    /// Schedules a flush after an append, if the flush policy requires one now.
+    func recordsAppended() {
+        switch replica.settings.flushPolicy {
+        case .commit: schedule()
+        case .interval:
+            guard let log else { return }
+            // A truncation also removes flushed records.
+            let requestedEnd = min(replica.flushState.requestedEnd, log.logEndOffset)
+            replica.flushState.requestedEnd = requestedEnd
+            if log.logEndOffset - requestedEnd >= replica.settings.flushMessages { schedule() }
+        case .os: break
+        }
+    }
+
+    /// Whether records are waiting for the flush interval to elapse.
+    var needsTimer: Bool {
+        guard replica.settings.flushPolicy == .interval, let log else { return false }
+        return log.durableOffset < log.logEndOffset
+    }
+
+    func tick(now: MonotonicTime) {
+        if needsTimer, now - replica.flushState.intervalStart > replica.settings.flushInterval {
+            schedule()
+        }
+    }
+
+    // MARK: Running flushes
+
+    /// Returns the flush to submit; `nil` without a log, or if it has to wait for the running flush.
+    func takeScheduled() -> (ticket: FlushTicket, flusher: LogFlusher)? {
+        replica.flushState.isScheduled = false
+        guard let opened = replica.inService, replica.flushState.begin() else { return nil }
+        let ticket = opened.log.prepareFlush()
+        replica.flushState.intervalStart = shard.now
+        replica.flushState.requestedEnd = ticket.end
+        return (ticket, opened.disk.flusher)
+    }
+
+    func completed(_ ticket: FlushTicket, _ result: Result<Void, LogError>) {
+        eventLoop.preconditionInEventLoop()
+        replica.flushState.isFlushing = false
+        guard let log else { return }
+        if case .failure(let error) = result {
+            // P1: the page cache may never reach the disk now, so nothing in it counts as durable.
+            replica.storageFailed(error, during: .flush)
+            return
+        }
+        let durableEnd = log.completeFlush(ticket)
+        replica.madeDurable(to: durableEnd)
+        if replica.flushState.needsAnother { schedule() }
+        releaseWaiters(upTo: durableEnd)
+    }
+
+    // MARK: Waiting for flushes
+
+    /// Calls `body` once the log is durable below `end`, or the role ends, or the log is truncated.
+    func whenDurable(to end: Offset, _ body: @escaping () -> Void) {
+        replica.flushState.waiters.append((end, body))
+    }
+
+    /// Calls the waiters that need no more than `durableEnd`; by default, all of them.
+    func releaseWaiters(upTo durableEnd: Offset = .max) {
+        guard !replica.flushState.waiters.isEmpty else { return }
+        let due = replica.flushState.waiters.filter { $0.end <= durableEnd }
+        replica.flushState.waiters.removeAll { $0.end <= durableEnd }
+        for waiter in due { waiter.body() }
+    }
+}

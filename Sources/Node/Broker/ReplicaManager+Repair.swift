@@ -1,0 +1,91 @@
+import Essentials
+import Glibc
+import Logging
+import NIOCore
+import Storage
+
+/// The steps of `CorruptionRepair` that run on storage threads.
+extension ReplicaManager {
+    /// Verifies a whole log and returns it to the replica; the caller has called `openings.begin`.
+    ///
+    /// - Parameters:
+    ///   - end: where the corruption starts, if that is known.
+    ///   - isCorrupt: false if reads have only failed; the log is then marked only if corruption is found.
+    func examine(
+        _ replica: Replica, _ opened: OpenedLog, damagedFrom end: Offset? = nil,
+        isCorrupt: Bool = true
+    ) {
+        onPool { [self] in
+            let outcome = Self.examine(opened, damagedFrom: end, isCorrupt: isCorrupt)
+            replica.eventLoop.execute {
+                self.opened(replica, outcome.map { ($0, replica.highWatermark) })
+            }
+        }
+    }
+
+    /// - Returns: a failure when the log has to be reopened, because its folder is gone.
+    private static func examine(
+        _ opened: OpenedLog, damagedFrom end: Offset?, isCorrupt: Bool
+    ) -> Result<Opening, LogError> {
+        let (log, disk) = (opened.log, opened.disk)
+        let all = DamagedLog(opened: opened, offset: log.logStartOffset)
+        if !disk.directory.hasFolder(log.folder), disk.directory.hasFolder(".") {
+            let error = FileError("find", log.directory, code: ENOENT)
+            try? log.close(clean: false)
+            return .failure(.io(error))
+        }
+        do throws(LogError) {
+            // First, so that after a restart the log is not mistaken for a valid one.
+            if isCorrupt { try log.markDamaged(at: log.logStartOffset) }
+            var end = end
+            if end == nil, let (offset, error) = try log.verify() {
+                if error.isUnreadable {
+                    let unreadable = DamagedLog(opened: opened, offset: offset, readError: error)
+                    return .success(.damaged(unreadable))
+                }
+                end = offset
+            }
+            guard let offset = end else {
+                try log.markSound()
+                return .success(.sound(opened))
+            }
+            try log.markDamaged(at: offset)
+            return .success(.damaged(DamagedLog(opened: opened, offset: offset)))
+        } catch {
+            // Nothing of a log that can't be read is worth keeping, once another replica has its records.
+            _ = disk.judge(error, during: .note)
+            return .success(.damaged(all))
+        }
+    }
+
+    /// Truncates a corrupt log and returns it to the replica; the caller has called `openings.begin`.
+    func repair(_ replica: Replica, _ damaged: DamagedLog) {
+        onPool { [self] in
+            let failure: LogError?
+            do throws(LogError) {
+                try damaged.opened.log.cutDamage(at: damaged.offset)
+                failure = nil
+            } catch {
+                _ = damaged.opened.disk.judge(error, during: .note)
+                failure = error
+            }
+            replica.eventLoop.execute { self.repaired(replica, damaged, failure) }
+        }
+    }
+
+    private func repaired(_ replica: Replica, _ damaged: DamagedLog, _ failure: LogError?) {
+        let highWatermark = replica.highWatermark
+        guard let failure else {
+            return opened(replica, .success((.sound(damaged.opened), highWatermark)))
+        }
+        let delay = replica.reopener.backOff()
+        if replica.reopener.failures == 1 {
+            logger.error(
+                "can't cut off what is damaged, trying again",
+                metadata: ["partition": "\(replica.name)", "error": "\(failure)"])
+        }
+        replica.eventLoop.scheduleTask(in: delay) {
+            self.opened(replica, .success((.damaged(damaged), highWatermark)))
+        }
+    }
+}
