@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the records of topics as a member of a consumer group, and commits what it has printed.
+"""Consumes topics as a member of a consumer group, prints the records, and commits their offsets.
 
     pip install grpcio-tools
     ./member.py localhost:9092 GROUP TOPIC...
@@ -14,19 +14,19 @@ import grpc
 if len(sys.argv) < 4:
     sys.exit(__doc__)
 
-# The folder with the .proto files, from which grpcio-tools makes the classes that are used here.
+# grpcio-tools generates the classes at run time from the .proto files in this directory.
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 proto, services = grpc.protos_and_services("millrace/v1/groups.proto")
 
 
 def read(groups, group, member, topics):
-    """Stays in the group for as long as the stream lasts, however long the records take."""
+    """Processes events until the stream ends. The open stream maintains the membership."""
     request = proto.JoinGroupRequest(
         group=group, member_id=member, topics=topics, records=proto.RecordDelivery())
     for event in groups.Join(request):
         sender = {"group": group, "member_id": member, "member_epoch": event.member_epoch}
         if event.HasField("assignment"):
-            # What is not in the list any more has been printed and committed: others may have it now.
+            # All received records are committed, so acknowledge the revocation of any other partitions.
             owned = [
                 proto.TopicPartitions(topic=each.topic, partitions=[each.partition])
                 for each in event.assignment.partitions]
@@ -50,9 +50,9 @@ def main(address, group, *topics):
         except grpc.RpcError as error:
             if error.code() == grpc.StatusCode.INVALID_ARGUMENT:
                 raise
-            print("joining again:", error.details(), file=sys.stderr)
+            print("rejoining:", error.details(), file=sys.stderr)
         time.sleep(1)
 
 
-# However this process ends, its stream does too, and so the group learns that this member has left.
+# No explicit Leave is needed: the member leaves the group when the process exits and its stream closes.
 main(*sys.argv[1:])

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Prints the records of a topic as a member of a consumer group, and commits what it has printed.
+# Consumes a topic as a member of a consumer group, prints the records, and commits their offsets.
 #
 #     ./member.sh localhost:9092 GROUP TOPIC
 #
-# It needs curl and jq, and ends when the connection does.
+# Requires curl and jq. Exits when the connection closes.
 set -euo pipefail
 [ $# -eq 3 ] || { echo "usage: $0 HOST:PORT GROUP TOPIC" >&2; exit 2; }
 address=$1 group=$2 topic=$3
@@ -16,10 +16,10 @@ call() {
         "http://$address/millrace.v1.Groups/$1"
 }
 
-# The stream is what keeps this member in the group. It brings an event a line.
+# The open stream maintains the membership, and delivers one event per line.
 exec 3< <(call Join "$(jq -nc --arg group "$group" --arg topic "$topic" --arg member "$member" \
     '{$group, memberId: $member, topics: [$topic], records: {}}')")
-# Ctrl-C ends the stream too. The member has left then, and the broker refuses this call.
+# Ignore a failure of Leave: after Ctrl-C the stream is closed and the member has already left.
 trap 'call Leave "{\"group\": \"$group\", \"memberId\": \"$member\"}" &>/dev/null || true' EXIT
 trap exit INT TERM
 
@@ -27,7 +27,7 @@ while read -r event <&3; do
     sender=$(jq -c --arg group "$group" '{$group, memberId, memberEpoch}' <<<"$event")
     case $event in
     *'"assignment":'*)
-        # What is not in the list any more has been printed and committed: others may have it now.
+        # All received records are committed, so acknowledge the revocation of any other partitions.
         call UpdateMember "$(jq -c --argjson sender "$sender" '$sender + {hasOwned: true, owned:
             [.assignment.partitions[]? | {topic, partitions: [.partition]}]}' <<<"$event")" >/dev/null
         ;;

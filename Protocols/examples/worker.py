@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the records of topics as a worker of a share group, and accepts each when it is printed.
+"""Consumes topics as a worker of a share group, and accepts each record after printing it.
 
     pip install grpcio-tools
     ./worker.py localhost:9092 GROUP TOPIC...
@@ -14,7 +14,7 @@ import grpc
 if len(sys.argv) < 4:
     sys.exit(__doc__)
 
-# The folder with the .proto files, from which grpcio-tools makes the classes that are used here.
+# grpcio-tools generates the classes at run time from the .proto files in this directory.
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 proto, services = grpc.protos_and_services("millrace/v1/queues.proto")
 
@@ -25,12 +25,12 @@ while True:
     try:
         for job in queues.Acquire(proto.AcquireRequest(**worker, topics=topics, max_records=5)).records:
             print(job.topic, job.partition, job.record.offset, job.record.value.text, flush=True)
-            # VERDICT_RELEASE has it delivered again, and VERDICT_REJECT makes it a dead letter.
-            verdict = proto.RecordVerdict(
-                topic=job.topic, partition=job.partition, offset=job.record.offset, verdict=proto.VERDICT_ACCEPT)
-            for refused in queues.Acknowledge(proto.AcknowledgeRequest(**worker, verdicts=[verdict])).refused:
-                print(refused.message, file=sys.stderr)
+            # ACKNOWLEDGE_TYPE_RELEASE would redeliver the record, and _REJECT would send it to the dead-letter topic.
+            ack = proto.Acknowledgement(
+                topic=job.topic, partition=job.partition, offset=job.record.offset, type=proto.ACKNOWLEDGE_TYPE_ACCEPT)
+            for failed in queues.Acknowledge(proto.AcknowledgeRequest(**worker, acknowledgements=[ack])).errors:
+                print(failed.message, file=sys.stderr)
     except grpc.RpcError as error:
-        # What was not acknowledged comes again when its lock has run out.
+        # Unacknowledged records are redelivered when their locks expire.
         print(error.details(), file=sys.stderr)
         time.sleep(1)

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Prints the records of a topic as a worker of a share group, and accepts each when it is printed.
+# Consumes a topic as a worker of a share group, and accepts each record after printing it.
 #
 #     ./worker.sh localhost:9092 GROUP TOPIC
 #
-# It needs curl and jq, and ends when a call fails.
+# Requires curl and jq. Exits when a request fails.
 set -euo pipefail
 [ $# -eq 3 ] || { echo "usage: $0 HOST:PORT GROUP TOPIC" >&2; exit 2; }
 address=$1
@@ -16,10 +16,11 @@ call() {
 }
 
 while true; do
-    answer=$(call Acquire "$(jq -c --arg topic "$3" '. + {topics: [$topic]}' <<<"$worker")")
-    job=$(jq -c '.records[0] // empty' <<<"$answer")
+    response=$(call Acquire "$(jq -c --arg topic "$3" '. + {topics: [$topic]}' <<<"$worker")")
+    job=$(jq -c '.records[0] // empty' <<<"$response")
     [ -n "$job" ] || continue
     jq -r '"\(.topic) \(.partition) \(.record.offset) \(.record.value.text)"' <<<"$job"
     call Acknowledge "$(jq -c --argjson worker "$worker" \
-        '$worker + {verdicts: [{topic, partition, offset: .record.offset, verdict: "VERDICT_ACCEPT"}]}' <<<"$job")" >/dev/null
+        '$worker + {acknowledgements: [{topic, partition, offset: .record.offset, type: "ACKNOWLEDGE_TYPE_ACCEPT"}]}' \
+        <<<"$job")" >/dev/null
 done

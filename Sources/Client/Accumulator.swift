@@ -3,17 +3,16 @@ internal import Essentials
 internal import NIOCore
 internal import Records
 
-/// Records on their way into batches, one queue a partition.
+/// Collects records into batches, with one queue per partition.
 ///
-/// A value without threads or clocks.
-///
-/// While nothing of a partition is under way, a record leaves at once. Behind batches that are under way only
-/// full ones follow, and the rest gathers, so that batches grow by themselves under load. How many may follow
-/// is for the sender to say (`Room`). A partition is listed in `ready` exactly when its head may leave.
+/// This is a pure value without threads or clocks. While a partition has nothing in flight, a record is sent
+/// immediately. Otherwise only full batches are sent and the rest accumulates, so that batches grow under load. The
+/// sender sets how many may follow (`SendCapacity`). A partition is in `ready` exactly when its first batch can be
+/// sent.
 struct Accumulator {
     typealias Completion = @Sendable (Result<RecordMetadata, MillraceError>) -> Void
 
-    /// One partition of one topic, by the numbers it has here.
+    /// Identifies a partition's queue by topic index and partition number.
     struct Lane: Hashable, Sendable {
         var topic: Int
         var partition: Int32
@@ -23,42 +22,39 @@ struct Accumulator {
         var batchBytes: Int
         var linger: TimeAmount
         var maxRequestBytes: Int
-        /// How many batches leave together.
+        /// The maximum number of batches per request.
         var maxRequestBatches = Int.max
         var bufferBytes: Int
         var spread = Spread.byKey
     }
 
-    /// Where records go that name no partition.
+    /// The built-in partitioner for records that do not specify a partition; see `Partitioner`.
     enum Spread: Sendable {
-        /// By the key's hash, and like `sticky` without a key.
         case byKey
-        /// A batch to one partition, the next to another.
         case sticky
-        /// Each record to the next partition.
         case roundRobin
     }
 
-    /// What may leave a partition now.
+    /// What a partition may send now.
     enum Room: Equatable, Sendable {
-        /// Nothing is under way: whatever need not wait for more records.
+        /// Nothing is in flight, so any batch that is not lingering may be sent.
         case anything
-        /// So many batches that are full.
+        /// Up to this many full batches may be sent.
         case fullBatches(Int)
         case nothing
     }
 
     struct Batch {
         private var builder = RecordBatchBuilder()
-        /// The whole batch, once it takes no more records.
+        /// The encoded batch, once it is closed.
         private(set) var encoded = ByteBuffer()
         let createdAt: NIODeadline
-        /// Which flushes wait for this batch: see `beginFlush`.
+        /// Determines which flushes wait for this batch; see `beginFlush`.
         let generation: Int
-        /// What it counts against `bufferBytes`.
+        /// The size that is charged against `bufferBytes`.
         private(set) var bytes = 0
         private(set) var recordCount = 0
-        /// Those who wait for one record, by its position in the batch.
+        /// The per-record callbacks, with each record's position in the batch.
         private(set) var completions: [(position: Int, completion: Completion)] = []
 
         init(createdAt: NIODeadline, generation: Int) {
@@ -66,7 +62,6 @@ struct Accumulator {
             self.generation = generation
         }
 
-        /// Adds a record.
         fileprivate mutating func add(
             key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer?,
             headers: [Records.RecordHeader], timestamp: Int64, bytes: Int,
@@ -84,30 +79,30 @@ struct Accumulator {
     }
 
     private struct Queue {
-        /// Full batches that wait to leave.
+        /// Full batches that are waiting to be sent.
         var closed: Deque<Batch> = []
-        /// The batch that takes records; it comes after `closed`.
+        /// The batch that accepts records, which follows `closed`.
         var open: Batch?
-        /// The open batch's bytes, 0 without one: looked at for every record.
+        /// The size of the open batch or 0, cached because every append reads it.
         var openBytes = 0
         var room = Room.anything
         var isReady = false
-        /// Its leader does not answer, or can't be found: records that may go elsewhere do.
+        /// Whether the leader is unknown or unresponsive, so that the sticky partitioner avoids the partition.
         var isSlow = false
-        /// Bytes of all that is queued or under way.
+        /// The size of all queued and in-flight batches.
         var bytes = 0
     }
 
     private struct Topic {
         let name: String
         var queues: [Queue]
-        /// Records without a key go here until its batch is closed.
+        /// The partition for records without a key, until its batch is closed.
         var sticky: Int32?
         var nextSticky: Int
     }
 
     enum Appended: Equatable {
-        /// `wake` is set when the sender has something new to do.
+        /// `wake` is set if the sender has new work.
         case accepted(wake: Bool)
         case bufferFull
         case unknownTopic
@@ -117,16 +112,16 @@ struct Accumulator {
     private let limits: Limits
     private var topics: [Topic] = []
     private var numbers: [String: Int] = [:]
-    /// The topic of the last append, which is mostly that of the next.
+    /// A cache of the last topic lookup.
     private var lastTopic: (name: String, number: Int)?
     private var ready: Deque<Lane> = []
-    /// Batches that wait for more records (`linger`), in the order in which they stop waiting.
-    private var lingering: Deque<(until: NIODeadline, lane: Lane)> = []
+    /// The lingering batches, in deadline order.
+    private var lingering: Deque<(until: NIODeadline, queueID: Lane)> = []
     private(set) var usedBytes = 0
-    /// The largest record that has found no room since `takeRoom` was last true.
+    /// The size of the largest record that was rejected for lack of space since `takeFreeSpace` last returned true.
     private var refusedBytes = 0
     private var generation = 0
-    /// Batches not yet finished, by generation.
+    /// The number of unfinished batches per generation.
     private var unfinished: [Int: Int] = [:]
     private var flushes = 0
 
@@ -144,7 +139,7 @@ struct Accumulator {
 
     func name(of lane: Lane) -> String { topics[lane.topic].name }
 
-    /// Adds a topic, or partitions that a known one has grown by.
+    /// Adds a topic, or the new partitions of a known topic.
     mutating func setPartitionCount(_ count: Int, of topic: String) {
         guard let number = numbers[topic] else {
             numbers[topic] = topics.count
@@ -170,7 +165,7 @@ struct Accumulator {
     ) -> Appended {
         guard let number = number(of: topic) else { return .unknownTopic }
         let bytes = Self.bytes(key: key, value: value, headers: headers)
-        // A record larger than the whole buffer is taken when the buffer is empty.
+        // An empty buffer accepts a record of any size.
         guard usedBytes + bytes <= limits.bufferBytes || usedBytes == 0 else {
             refusedBytes = max(refusedBytes, bytes)
             return .bufferFull
@@ -206,12 +201,12 @@ struct Accumulator {
         topics[number].queues[Int(chosen)].openBytes += bytes
         let isFull = topics[number].queues[Int(chosen)].openBytes >= limits.batchBytes
         if isFull { close(lane) }
-        // A batch becomes ready only when it is opened or closed, so other records need no look.
+        // A batch can become ready only when it is opened or closed.
         if hasOpened || isFull, markReady(lane, now: now()) { wake = true }
         return .accepted(wake: wake || mustTime)
     }
 
-    /// Closes the open batch if a record would make it too large; true when that makes it ready.
+    /// Closes the open batch if the record does not fit, and returns whether the partition became ready.
     private mutating func closeIfFull(_ lane: Lane, adding bytes: Int, now: () -> NIODeadline)
         -> Bool
     {
@@ -228,7 +223,7 @@ struct Accumulator {
         return number
     }
 
-    /// A bound on what the record takes up in its batch: the varints and lengths come to 25 or less.
+    /// Returns an upper bound of the record's encoded size, allowing 25 bytes for varints and lengths.
     private static func bytes(
         key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer?,
         headers: [Records.RecordHeader]
@@ -240,7 +235,7 @@ struct Accumulator {
         return bytes
     }
 
-    /// Stays with one partition until its batch is closed, then takes the next that is neither slow nor behind.
+    /// Returns the same partition until its batch is closed, then the next one that is neither slow nor backlogged.
     private mutating func stickyPartition(of number: Int) -> Int32 {
         if let sticky = topics[number].sticky { return sticky }
         let count = topics[number].queues.count
@@ -264,7 +259,7 @@ struct Accumulator {
         return Int32(best)
     }
 
-    /// Opens a batch; true when the sender has to be told of a new end of lingering.
+    /// Opens a batch and returns whether the sender must start a linger timer.
     private mutating func open(_ lane: Lane, now: NIODeadline) -> Bool {
         let batch = Batch(createdAt: now, generation: generation)
         topics[lane.topic].queues[Int(lane.partition)].open = batch
@@ -274,10 +269,10 @@ struct Accumulator {
         return lingering.count == 1
     }
 
-    /// Moves the open batch to those that wait to leave; records without a key move on.
+    /// Queues the open batch for sending and releases the sticky partition.
     private mutating func close(_ lane: Lane) {
         let index = Int(lane.partition)
-        // In place, while nothing else refers to the batch: otherwise its bytes would be copied.
+        // Encode in place while the batch is uniquely referenced, to avoid a copy.
         topics[lane.topic].queues[index].open?.encode()
         guard let batch = topics[lane.topic].queues[index].open.take() else { return }
         topics[lane.topic].queues[index].closed.append(batch)
@@ -285,8 +280,9 @@ struct Accumulator {
         if topics[lane.topic].sticky == lane.partition { topics[lane.topic].sticky = nil }
     }
 
-    /// Whether those may try again who found no room: a quarter of the buffer is free, so that not every batch
-    /// wakes them, and what was refused fits.
+    /// Returns whether senders that are blocked on a full buffer should retry.
+    ///
+    /// A quarter of the buffer must be free, so that not every batch wakes them, and the rejected record must fit.
     mutating func takeRoom() -> Bool {
         guard
             usedBytes == 0
@@ -297,9 +293,9 @@ struct Accumulator {
         return true
     }
 
-    // MARK: Leaving
+    // MARK: Draining
 
-    /// Lists the partition as ready if its head may leave; true if it was not listed before.
+    /// Adds the partition to `ready` if its first batch can be sent, and returns whether it was added.
     private mutating func markReady(_ lane: Lane, now: NIODeadline) -> Bool {
         let index = Int(lane.partition)
         guard !topics[lane.topic].queues[index].isReady else { return false }
@@ -314,7 +310,7 @@ struct Accumulator {
         return true
     }
 
-    /// Whether there is an open batch that need not, or need no longer, wait for more records.
+    /// Returns whether there is an open batch that is not lingering.
     private func mayOpenLeave(_ lane: Lane, now: NIODeadline) -> Bool {
         guard let createdAt = topics[lane.topic].queues[Int(lane.partition)].open?.createdAt else {
             return false
@@ -322,10 +318,10 @@ struct Accumulator {
         return limits.linger == .zero || flushes > 0 || createdAt + limits.linger <= now
     }
 
-    /// Takes the next partition that may send, and its batches: one, or as many as may leave together.
+    /// Removes the next ready partition and the batches for one request.
     ///
-    /// Nothing more leaves the partition until `setRoom`.
-    mutating func takeReady(now: NIODeadline) -> (lane: Lane, batches: [Batch])? {
+    /// The partition is blocked until the next `setCapacity`.
+    mutating func takeReady(now: NIODeadline) -> (queueID: Lane, batches: [Batch])? {
         while let lane = ready.popFirst() {
             topics[lane.topic].queues[Int(lane.partition)].isReady = false
             let batches = take(from: lane, now: now)
@@ -343,7 +339,7 @@ struct Accumulator {
         switch topics[lane.topic].queues[index].room {
         case .anything: mayTakeOpen = true
         case .fullBatches(let count): maxCount = count
-        // Something has failed since the partition was listed.
+        // A request has failed since the partition became ready.
         case .nothing: return []
         }
         var taken: [Batch] = []
@@ -360,7 +356,7 @@ struct Accumulator {
         return taken
     }
 
-    /// Takes note that a batch is acknowledged or failed, and gives back its memory.
+    /// Releases the memory of a batch that was acknowledged or has failed.
     mutating func release(bytes: Int, generation: Int, of lane: Lane) {
         usedBytes -= bytes
         topics[lane.topic].queues[Int(lane.partition)].bytes -= bytes
@@ -368,7 +364,7 @@ struct Accumulator {
         unfinished[generation] = left == 0 ? nil : left
     }
 
-    /// Says what may leave the partition from now on; true when something may at once.
+    /// Sets what the partition may send, and returns whether it became ready.
     mutating func setRoom(_ room: Room, of lane: Lane, isSlow: Bool, now: NIODeadline) -> Bool {
         topics[lane.topic].queues[Int(lane.partition)].room = room
         topics[lane.topic].queues[Int(lane.partition)].isSlow = isSlow
@@ -376,19 +372,19 @@ struct Accumulator {
         return markReady(lane, now: now)
     }
 
-    /// Makes partitions ready whose open batch has waited long enough; returns when to look again.
+    /// Marks partitions ready whose linger time has expired, and returns the next linger deadline.
     mutating func endLingering(now: NIODeadline) -> NIODeadline? {
         while let first = lingering.first {
             if first.until > now { return first.until }
             lingering.removeFirst()
-            _ = markReady(first.lane, now: now)
+            _ = markReady(first.queueID, now: now)
         }
         return nil
     }
 
     // MARK: Flushing
 
-    /// Lets everything leave without lingering; the result is for `isFlushed` and `endFlush`.
+    /// Suspends lingering and returns a token for `isFlushed`.
     mutating func beginFlush(now: NIODeadline) -> Int {
         let flush = generation
         generation += 1
@@ -401,7 +397,7 @@ struct Accumulator {
         return flush
     }
 
-    /// Whether every record appended before `beginFlush` is acknowledged or failed.
+    /// Returns whether every record appended before `beginFlush` is acknowledged or has failed.
     func isFlushed(_ flush: Int) -> Bool {
         unfinished.keys.allSatisfy { $0 > flush }
     }

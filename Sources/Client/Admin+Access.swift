@@ -21,7 +21,7 @@ extension Admin {
         try await core.callAny(Self.access + "ExplainAccess", request)
     }
 
-    /// What clients have done at each broker that serves and answers, by its id.
+    /// Returns the client traffic of each reachable live broker, by broker id.
     package func describeUsage() async throws(MillraceError) -> [Int32: WireDescribeUsageResponse] {
         var request = WireMetadataRequest()
         request.brokersOnly = true

@@ -1,23 +1,25 @@
 internal import Protocol
 
-/// Something that has happened to the cluster, such as a broker's fencing with the elections that followed from it.
+/// An event in the cluster's history, such as a broker being fenced together with the resulting elections.
 public struct ClusterChangeDescription: Sendable, Hashable {
-    /// Of its first record in the metadata log.
+    /// The offset of the change's first record in the metadata log.
     public var offset: Int64
-    /// In milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     public var timestamp: Int64
     /// `controller`, `broker`, `disk`, `topic`, `partition`, `config`, `access` or `feature`.
     public var kind: String
     public var sentence: String
-    /// The topic and the node that it is about, if it is about one.
+    /// The topic and the node concerned, if any.
     public var topic: String?
     public var node: Int32?
-    /// Something was lost or failed.
+    /// Whether the change is a failure or a loss.
     public var isTrouble: Bool
 }
 
 extension Admin {
-    /// The last changes of the cluster, the newest first, as far back as the active controller has its log.
+    /// Returns the most recent cluster changes, newest first, as far back as the metadata log is retained.
+    ///
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeChanges(
         count: Int = 50
     ) async throws(MillraceError) -> [ClusterChangeDescription] {

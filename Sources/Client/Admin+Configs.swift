@@ -1,13 +1,13 @@
 internal import Essentials
 internal import Protocol
 
-/// Configs that change while the cluster runs, and the levels of its features.
+/// Dynamic configs and feature levels.
 extension Admin {
-    /// The configs in force, by name, and where each comes from.
+    /// Returns the effective configs and their sources, sorted by name.
     ///
-    /// - Parameter names: all that there are if empty.
-    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, `BROKER_ID_NOT_REGISTERED`, `INVALID_CONFIG` for a name
-    ///   that does not exist.
+    /// - Parameter names: The configs to return; empty for all.
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, `BROKER_ID_NOT_REGISTERED`, `INVALID_CONFIG` for an unknown name, or a
+    ///   common error (see `Admin`).
     public func describeConfigs(
         of resource: ConfigResource, names: [String] = []
     ) async throws(MillraceError) -> [ConfigEntry] {
@@ -19,11 +19,11 @@ extension Admin {
         return answer.entries.map(ConfigEntry.init).sorted { $0.name < $1.name }
     }
 
-    /// Changes some configs, all or none, and leaves the others as they are.
+    /// Alters the given configs atomically, without a restart, and leaves all others unchanged.
     ///
-    /// They are in force at once, without a restart.
-    /// - Parameter force: raise `min.insync.replicas` even if partitions then reject `acks=all` writes.
-    /// - Throws: `INVALID_CONFIG` for a name or a value that is not accepted.
+    /// - Parameter force: Raises `min.insync.replicas` even if partitions then reject `acks=all` writes.
+    /// - Throws: `INVALID_CONFIG` for an invalid name or value, `UNKNOWN_TOPIC_OR_PARTITION`,
+    ///   `BROKER_ID_NOT_REGISTERED`, or a common error (see `Admin`).
     public func alterConfigs(
         of resource: ConfigResource, _ changes: [ConfigAlteration], validateOnly: Bool = false,
         force: Bool = false
@@ -39,19 +39,21 @@ extension Admin {
 
     // MARK: Features
 
-    /// Every feature, its level in use, and what all nodes support.
+    /// Returns each feature's finalized level and the levels that all nodes support.
+    ///
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeFeatures() async throws(MillraceError) -> [FeatureDescription] {
         let answer: WireDescribeFeaturesResponse = try await core.callAny(
             Self.service + "DescribeFeatures", WireDescribeFeaturesRequest())
         return answer.features.map(FeatureDescription.init).sorted { $0.name < $1.name }
     }
 
-    /// Finalises the level of a feature: from then on nodes that don't understand it can't join.
+    /// Finalizes a feature level, after which nodes that do not support it cannot join the cluster.
     ///
-    /// - Parameter level: the highest that every node supports if `nil`.
-    /// - Returns: every feature from then on.
-    /// - Throws: `FEATURE_UPDATE_FAILED` while some node does not support the level, or was not heard
-    ///   from; `INVALID_UPDATE_VERSION` for a level that can't be gone back to.
+    /// - Parameter level: The new level; `nil` for the highest that every node supports.
+    /// - Returns: All features after the update.
+    /// - Throws: `FEATURE_UPDATE_FAILED` if a node does not support the level or is unreachable,
+    ///   `INVALID_UPDATE_VERSION` for an unsupported downgrade, or a common error (see `Admin`).
     public func updateFeature(
         _ name: String, to level: Int32? = nil, validateOnly: Bool = false
     ) async throws(MillraceError) -> [FeatureDescription] {
@@ -67,7 +69,7 @@ extension Admin {
     }
 }
 
-// MARK: To and from the wire
+// MARK: Wire conversion
 
 extension ConfigResource {
     var wire: (WireConfigResourceType, String) {

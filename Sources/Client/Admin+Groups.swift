@@ -1,12 +1,15 @@
 internal import Essentials
 internal import Protocol
 
-/// Consumer groups from outside: which there are, how far each has read, and changing that.
+/// Consumer group administration.
 extension Admin {
     private static let groups = MethodPath.groups
-    /// A broker asks others before it answers.
+    /// Longer than the default, because the broker queries other brokers before it responds.
     private static let groupAttempt = Duration.seconds(5)
 
+    /// Lists the consumer groups of all reachable coordinators.
+    ///
+    /// - Throws: `NETWORK_EXCEPTION`, or another common error (see `Admin`).
     public func listGroups() async throws(MillraceError) -> GroupList {
         let answer: WireListGroupsResponse = try await core.callAny(
             Self.groups + "ListGroups", WireListGroupsRequest(), attemptTimeout: Self.groupAttempt)
@@ -15,9 +18,9 @@ extension Admin {
             missingPartitions: answer.missingPartitions)
     }
 
-    /// A group's members and offsets, and how far behind it is.
+    /// Returns a group's members, offsets and lag.
     ///
-    /// - Throws: `GROUP_ID_NOT_FOUND`.
+    /// - Throws: `GROUP_ID_NOT_FOUND`, or a common error (see `Admin`).
     public func describeGroup(_ name: String) async throws(MillraceError) -> GroupDescription {
         var request = WireDescribeGroupRequest()
         request.group = name
@@ -27,10 +30,10 @@ extension Admin {
         return GroupDescription(answer)
     }
 
-    /// Sets where a group goes on, while it has no members; a group that does not exist is made by that.
+    /// Sets the committed offsets of an empty group, creating the group if necessary.
     ///
-    /// - Returns: why partitions were refused; the others are set.
-    /// - Throws: `UNKNOWN_MEMBER_ID` while the group has members.
+    /// - Returns: The errors of the partitions that failed. All other offsets were set.
+    /// - Throws: `UNKNOWN_MEMBER_ID` if the group has members, or a common error (see `Admin`).
     public func setOffsets(
         _ offsets: [GroupOffset], of group: String
     ) async throws(MillraceError) -> [TopicPartition: MillraceError] {
@@ -42,10 +45,10 @@ extension Admin {
         return answer.results.errors
     }
 
-    /// Forgets how far a group has read in these partitions; its members must not subscribe to their topics.
+    /// Deletes a group's committed offsets for partitions of topics that no member subscribes to.
     ///
-    /// - Returns: why partitions were refused; the others are forgotten.
-    /// - Throws: `GROUP_ID_NOT_FOUND`.
+    /// - Returns: The errors of the partitions that failed. All other offsets were deleted.
+    /// - Throws: `GROUP_ID_NOT_FOUND`, or a common error (see `Admin`).
     public func deleteOffsets(
         of group: String, in partitions: [TopicPartition]
     ) async throws(MillraceError) -> [TopicPartition: MillraceError] {
@@ -57,25 +60,25 @@ extension Admin {
         return answer.results.errors
     }
 
-    /// Deletes a group without members, and its offsets.
+    /// Deletes an empty group and its offsets.
     ///
-    /// - Throws: `GROUP_ID_NOT_FOUND`, or `NON_EMPTY_GROUP` while it has members.
+    /// - Throws: `GROUP_ID_NOT_FOUND`, `NON_EMPTY_GROUP`, or a common error (see `Admin`).
     public func deleteGroup(_ name: String) async throws(MillraceError) {
         var request = WireDeleteGroupRequest()
         request.group = name
         let _: WireDeleteGroupResponse = try await core.callAny(
             Self.groups + "DeleteGroup", request, attemptTimeout: Self.groupAttempt
         ) { error in
-            // An earlier attempt, whose answer was lost, has deleted the group.
+            // An earlier attempt, whose response was lost, deleted the group.
             error.code == .groupIDNotFound ? .init() : nil
         }
     }
 }
 
-// MARK: To and from the wire
+// MARK: Wire conversion
 
 extension Sequence<TopicPartition> {
-    /// The same partitions, those of one topic together.
+    /// The partitions, grouped by topic.
     var byTopic: [WireTopicPartitions] {
         Dictionary(grouping: self, by: \.topic).sorted { $0.key < $1.key }.map { topic, names in
             var partitions = WireTopicPartitions()
@@ -95,7 +98,7 @@ extension Sequence<WireTopicPartitions> {
 }
 
 extension Sequence<WireOffsetCommitResult> {
-    /// Why partitions were refused.
+    /// The errors of the partitions that failed.
     var errors: [TopicPartition: MillraceError] {
         var errors: [TopicPartition: MillraceError] = [:]
         for result in self where !result.error.isEmpty {

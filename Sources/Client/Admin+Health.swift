@@ -2,9 +2,7 @@ package import Essentials
 internal import Protocol
 
 extension Admin {
-    /// Has one broker contact all nodes, which a client outside the cluster's network may not be able to do.
-    ///
-    /// - Returns: the problems of each node that responded to the broker, by node id.
+    /// Queries all nodes through one broker, because a client outside the cluster's network may not reach them.
     package func problemsOfNodes(
         reachedBy broker: BrokerAddress
     ) async throws(MillraceError) -> [Int32: [HealthFinding]] {

@@ -1,31 +1,31 @@
 internal import Essentials
 internal import Protocol
 
-/// How busy a cluster is, by what its brokers told the active controller in the last seconds.
+/// The load of a cluster, as recently reported by its brokers to the active controller.
 public struct ClusterLoadDescription: Sendable, Hashable {
     public var brokers: [BrokerLoadDescription]
-    /// The busiest first.
+    /// Sorted by load, busiest first.
     public var partitions: [PartitionLoadDescription]
-    /// What is done about the balance now, or why nothing is, in a sentence.
+    /// A human-readable description of what the balancer is doing, or why it is idle.
     public var balancing: String
 }
 
-/// What a broker has to do and to keep.
+/// The load and disk usage of a broker.
 public struct BrokerLoadDescription: Sendable, Hashable {
-    /// The load that a broker has measured and reported itself.
+    /// The values from a broker's last load report.
     public struct Measured: Sendable, Hashable {
-        /// What its replicas take on its disks.
+        /// The disk space that the broker's replicas use.
         public var bytes: Int64
-        /// Record bytes a second that clients write to partitions that it leads.
+        /// Record bytes per second produced to the partitions that the broker leads.
         public var bytesIn: Int64
-        /// Record bytes a second that clients read from it.
+        /// Record bytes per second that clients fetch from the broker.
         public var bytesOut: Int64
-        /// Produce and fetch requests a second that carry records.
+        /// Produce and fetch requests per second that carry records.
         public var requests: Int64
-        /// The file systems of its log directories; 0 where they are not known.
+        /// The size and free space of the log directories' file systems; 0 if unknown.
         public var diskTotalBytes: Int64
         public var diskFreeBytes: Int64
-        /// How long ago it told this.
+        /// The age of the report.
         public var age: Duration
     }
 
@@ -33,29 +33,30 @@ public struct BrokerLoadDescription: Sendable, Hashable {
     public var rack: String?
     public var leaders: Int
     public var replicas: Int
-    /// `nil` if the active controller has not heard it yet.
+    /// `nil` if the broker has not yet reported to the active controller.
     public var measured: Measured?
 }
 
-/// What clients do with a partition, and what it takes.
+/// The client traffic and disk usage of a partition.
 public struct PartitionLoadDescription: Sendable, Hashable {
     public var topic: String
     public var partition: Int32
     public var leader: Int32?
-    /// What one replica takes on a disk.
+    /// The disk space that one replica uses.
     public var bytes: Int64
-    /// Averages of about a minute, a second.
+    /// Rates per second, averaged over about a minute.
     public var bytesIn: Int64
     public var bytesOut: Int64
     public var requests: Int64
 }
 
 extension Admin {
-    /// How busy the brokers are, and the busiest partitions.
+    /// Returns the load of all brokers and of the busiest partitions.
     ///
     /// - Parameters:
-    ///   - partitions: how many of them to name.
-    ///   - topics: only partitions of these topics; of all if there are none.
+    ///   - partitions: The maximum number of partitions to return.
+    ///   - topics: Restricts the partitions to these topics; empty for all.
+    /// - Throws: `INVALID_REQUEST` for a negative count, or a common error (see `Admin`).
     public func describeLoad(
         partitions: Int32 = 0, of topics: [String] = []
     ) async throws(MillraceError) -> ClusterLoadDescription {

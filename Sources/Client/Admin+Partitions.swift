@@ -1,7 +1,7 @@
 internal import Essentials
 internal import Protocol
 
-/// The brokers that a partition is to have.
+/// The target replicas of a partition.
 public struct PartitionReassignment: Sendable, Hashable {
     public var topic: String
     public var partition: Int32
@@ -15,52 +15,52 @@ public struct PartitionReassignment: Sendable, Hashable {
     }
 }
 
-/// A partition that was not changed as it was asked for, and why.
+/// The error for one partition of a request.
 public struct PartitionRefusal: Sendable, Hashable {
     public var partition: TopicPartition
     public var error: MillraceError
 }
 
-/// Who is to lead a partition.
+/// The kind of leader election (KIP-460).
 public enum LeaderElection: Sendable, Hashable {
-    /// The first of its replicas, if it is in sync.
+    /// Elects the first replica of the assignment, if it is in sync.
     case preferred
-    /// Where no replica is left that certainly has all committed records, the one with the best log: what others
-    /// had more than it is lost.
+    /// Elects the replica with the most complete log if none is known to have all committed records, which may lose
+    /// data.
     case unclean
 }
 
-/// A partition that another broker leads now.
+/// The result of a successful leader election.
 public struct ElectedLeader: Sendable, Hashable {
     public var partition: TopicPartition
     public var leader: Int32
-    /// After an unclean election the offset from which on committed records are lost; `nil` if that is not known.
+    /// After an unclean election, the offset from which committed records are lost; `nil` if unknown.
     public var lostFrom: Int64?
 }
 
-/// Where partitions are, and who leads them.
+/// Partition reassignment and leader election.
 extension Admin {
-    /// How many partitions go into one request.
     private static let partitionsPerCall = 1_000
 
-    /// Gives partitions other brokers, while they are in use.
+    /// Starts reassigning partitions to other brokers, online.
     ///
-    /// Returns when it has begun. Replicas are added first; those that are to go stay until all that are to remain
-    /// are in sync. `listTopics` and `describeLogs` show how far it has come.
-    /// With `pin` the cluster leaves the partitions there until `releasePartitions`; otherwise they stay pinned or
-    /// unpinned.
-    /// - Returns: what was refused; everything else has begun.
+    /// New replicas are added first, and old replicas are removed once all target replicas are in sync. `listTopics`
+    /// and `describeLogs` show the progress. With `pin`, the cluster does not move the partitions again until
+    /// `unpinPartitions`; otherwise their pinning is unchanged.
+    /// - Returns: The partitions that failed. All other reassignments have started.
+    /// - Throws: `INVALID_REQUEST`, `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func reassignPartitions(
         _ reassignments: [PartitionReassignment], pin: Bool = true, validateOnly: Bool = false
     ) async throws(MillraceError) -> [PartitionRefusal] {
         try await reassign(reassignments, pinning: pin ? .pin : .keep, validateOnly: validateOnly)
     }
 
-    /// Lets the cluster move pinned partitions again.
+    /// Allows the cluster to move pinned partitions again.
     ///
-    /// Name only partitions that `listTopics` shows as pinned: a controller of a release without pinning takes the
-    /// request for a cancellation.
-    /// - Returns: what was refused.
+    /// Pass only partitions that `listTopics` shows as pinned: a controller without pinning support treats the request
+    /// as a cancellation.
+    /// - Returns: The partitions that failed.
+    /// - Throws: `INVALID_REQUEST`, `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func releasePartitions(
         _ partitions: [TopicPartition]
     ) async throws(MillraceError) -> [PartitionRefusal] {
@@ -99,9 +99,10 @@ extension Admin {
         return refusals
     }
 
-    /// Gives partitions back the brokers that they had before the reassignment that is under way.
+    /// Cancels reassignments in progress and restores the original replicas.
     ///
-    /// - Returns: what was refused, as where too few of these brokers are in sync by now.
+    /// - Returns: The partitions that failed, for example because too few of the original replicas are in sync.
+    /// - Throws: `INVALID_REQUEST`, `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func cancelReassignments(
         of partitions: [TopicPartition]
     ) async throws(MillraceError) -> [PartitionRefusal] {
@@ -111,10 +112,11 @@ extension Admin {
             })
     }
 
-    /// Has partitions led by others.
+    /// Triggers leader elections.
     ///
-    /// - Parameter partitions: for `preferred` all that another replica leads if there are none.
-    /// - Returns: who leads now, and where there was no election.
+    /// - Parameter partitions: For `preferred`, empty means all partitions not led by their preferred replica.
+    /// - Returns: The new leaders, and the partitions for which no election took place.
+    /// - Throws: `INVALID_REQUEST` for an unclean election without partitions, or a common error (see `Admin`).
     public func electLeaders(
         _ election: LeaderElection, of partitions: [TopicPartition] = []
     ) async throws(MillraceError) -> (elected: [ElectedLeader], refused: [PartitionRefusal]) {
@@ -138,7 +140,7 @@ extension Admin {
         for result in answer.results {
             let name = TopicPartition(topic: result.topic, partition: result.partition)
             if result.error.isEmpty {
-                // The end of its log, which has not changed since, as nobody led the partition.
+                // The log end offset cannot have changed since the query, because the partition had no leader.
                 let end = request.logEnds.first {
                     $0.topic == name.topic && $0.partition == name.partition
                         && $0.brokerID == result.leader
@@ -157,7 +159,7 @@ extension Admin {
         return (elected, refused)
     }
 
-    /// Where the logs of these partitions end, on the brokers that serve.
+    /// Returns the log ends of these partitions on all unfenced brokers.
     private func logEnds(
         of partitions: Set<TopicPartition>
     ) async throws(MillraceError) -> [WireElectLeadersRequest.LogEnd] {

@@ -3,86 +3,92 @@ internal import NIOCore
 internal import Protocol
 internal import SwiftProtobuf
 
-/// How a share group hands out records; what is `nil` stays as it is.
+/// The settings of a share group, of which `Admin.configureQueue` changes only those that are not `nil`.
 public struct QueueSettings: Sendable, Hashable {
-    /// Whether it leaves out what is in a partition that is new to it; unless set, the first worker says.
+    /// Whether the group starts at the end of a new partition; if unset, the first worker decides.
     public var startsAtEnd: Bool?
-    /// For how long a record is a worker's; 30 s by default.
+    /// The acquisition lock duration, 30 s by default.
     public var lockDuration: Duration?
-    /// After so many deliveries a record is given up; 5 by default.
+    /// The number of deliveries after which a record is discarded, 5 by default.
     public var maxDeliveries: Int32?
-    /// Gets a copy of each record that is given up, with headers that begin with `dead-letter-`; empty for none.
+    /// The topic that receives a copy of each discarded record, with `dead-letter-*` headers; empty for none.
     public var deadLetterTopic: String?
-    /// Of the records with the same key in a partition, one at a time is handed out, in their order.
+    /// Whether the records of a partition that have the same key are delivered one at a time, in order.
     public var isOrderedByKey: Bool?
-    /// How long a released record waits after its first delivery; twice as long after each further one.
+    /// The redelivery delay after the first release, which doubles with each further delivery.
     public var backoff: Duration?
 
     public init() {}
 }
 
-/// A share group: who holds what, and what is not done.
+/// The state of a share group: its locks and its unfinished records.
 public struct QueueDescription: Sendable, Hashable {
     public struct Held: Sendable, Hashable {
         public var offsets: Range<Int64>
         public var worker: String
-        /// Milliseconds since 1970.
+        /// Milliseconds since the Unix epoch.
         public var since: Int64
         public var deliveryCount: Int32
     }
 
     public struct Partition: Sendable, Hashable {
         public var name: TopicPartition
-        /// All below is done.
+        /// All records below this offset are finished.
         public var startOffset: Int64
-        /// Nothing from here on has been looked at.
+        /// The coordinator has not read the records from this offset on.
         public var nextOffset: Int64
-        /// Of the records in between, how many are not done, and how many of these wait for their time.
+        /// The number of unfinished records between the two offsets, and how many of them are delayed.
         public var unfinished: Int32
         public var delayed: Int32
-        /// How many of the unfinished records wait for an earlier record with their key.
+        /// The number of unfinished records that are waiting for an earlier record with the same key.
         public var behindKey: Int32
-        /// How many were rejected or delivered too often.
+        /// The number of records that were rejected or reached the delivery limit.
         public var givenUp: Int64
-        /// How many were deleted from the topic before they were done.
+        /// The number of records that were deleted from the topic before they were finished.
         public var missed: Int64
         public var held: [Held]
     }
 
-    /// A partition in which the group does not make progress.
+    /// A partition in which the group cannot make progress.
     public struct Blocked: Sendable, Hashable {
         public var partition: TopicPartition
-        /// Such as `backlog_limit`; queues.proto lists the reasons.
+        /// A reason code such as `backlog_limit`; queues.proto lists them all.
         public var reason: String
-        /// The details, and what to do next.
+        /// The details and the recommended action.
         public var message: String
     }
 
     public var name: String
     public var settings: QueueSettings
-    /// Those that hold records or wait for some.
+    /// The workers that hold locks or are waiting for records.
     public var workers: [String]
     public var partitions: [Partition]
     public var blocked: [Blocked]
 }
 
-/// Share groups from outside.
+/// Share group administration.
 extension Admin {
-    /// All share groups, without their partitions.
+    /// Lists all share groups, without their partitions.
+    ///
+    /// - Throws: `COORDINATOR_NOT_AVAILABLE`, or a common error (see `Admin`).
     public func listQueues() async throws(MillraceError) -> [QueueDescription] {
         let answer: WireListQueuesResponse = try await core.callQueues(
             "List", WireListQueuesRequest(), timeout: .seconds(5))
         return answer.groups.map(QueueDescription.init)
     }
 
-    /// - Throws: `GROUP_ID_NOT_FOUND`.
+    /// Returns a share group's settings, workers and partitions.
+    ///
+    /// - Throws: `GROUP_ID_NOT_FOUND`, or a common error (see `Admin`).
     public func describeQueue(_ group: String) async throws(MillraceError) -> QueueDescription {
         QueueDescription(
             try await core.callQueues(
                 "Describe", WireDescribeQueueRequest.with { $0.group = group }))
     }
 
-    /// Changes the settings that are given, and returns all; a group that does not exist is made by that.
+    /// Updates a share group's settings, creating the group if necessary, and returns all settings.
+    ///
+    /// - Throws: `INVALID_CONFIG` for a value that is out of range, or a common error (see `Admin`).
     @discardableResult
     public func configureQueue(_ group: String, _ settings: QueueSettings)
         async throws(MillraceError) -> QueueSettings
@@ -93,16 +99,20 @@ extension Admin {
         return QueueSettings(try await core.callQueues("Configure", request))
     }
 
-    /// Forgets a share group without workers.
+    /// Deletes a share group that has no workers.
+    ///
+    /// - Throws: `GROUP_ID_NOT_FOUND`, `NON_EMPTY_GROUP`, or a common error (see `Admin`).
     public func deleteQueue(_ group: String) async throws(MillraceError) {
         let _: WireDeleteQueueResponse = try await core.callQueues(
             "Delete", WireDeleteQueueRequest.with { $0.group = group })
     }
 
-    /// Has the records delivered again that a group has given up since this was last done; no other group gets them twice.
+    /// Redelivers the records that a group has discarded since the last call, without affecting other groups.
     ///
-    /// The dead letters say which they are. They are read by the consumer group whose name is this one's and `.redeliver`.
-    /// - Returns: how many are going to be delivered, and how many are no longer in their topics, but only dead letters.
+    /// The records are identified by reading the dead-letter topic as the consumer group `<group>.redeliver`.
+    /// - Returns: The number of records that will be redelivered, and the number that no longer exist in their topics.
+    /// - Throws: `INVALID_ARGUMENT` if the group has no dead-letter topic, or an error of `describeQueue` or
+    ///   `redeliver`.
     public func redeliverDeadLetters(of group: String) async throws(MillraceError) -> (
         count: Int, gone: Int
     ) {
@@ -135,9 +145,11 @@ extension Admin {
         return total
     }
 
-    /// Has records that a group is done with delivered again.
+    /// Makes finished records available to a share group again.
     ///
-    /// - Returns: how many of them the partition still has.
+    /// - Returns: The number of these records that the partition still contains.
+    /// - Throws: `GROUP_ID_NOT_FOUND`, `INVALID_REQUEST`, `THROTTLING_QUOTA_EXCEEDED` if there are too many unfinished
+    ///   records, or a common error (see `Admin`).
     @discardableResult
     public func redeliver(
         _ offsets: [Int64], of partition: TopicPartition, in group: String
@@ -168,7 +180,7 @@ extension Admin {
 }
 
 extension ConsumedRecord {
-    /// Where the record is that this is a dead letter of, if the group has given it up.
+    /// Returns the position of the original record, if this is a dead letter of `group`.
     fileprivate func origin(in group: String) -> (partition: TopicPartition, offset: Int64)? {
         func fact(_ name: String) -> String {
             headers.last { $0.name == "dead-letter-" + name }?.value.map { String(buffer: $0) }

@@ -1,11 +1,14 @@
 internal import Essentials
 internal import Protocol
 
-/// The metadata quorum: its voters, its leader, and the log that it keeps.
+/// Administration of the metadata quorum and inspection of the metadata log.
 extension Admin {
     private static let quorum = MethodPath.quorum
 
-    /// - Parameter timeout: how long to look for a node that answers; `metadataTimeout` if `nil`.
+    /// Returns the quorum's leader, voters and observers.
+    ///
+    /// - Parameter timeout: How long to retry; `metadataTimeout` if `nil`.
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeQuorum(
         timeout: Duration? = nil
     ) async throws(MillraceError) -> QuorumDescription {
@@ -17,21 +20,21 @@ extension Admin {
 
     // MARK: Voters
 
-    /// Makes a controller that observes the quorum a voter, once it has caught up with the leader.
+    /// Promotes an observing controller to a voter, once it has caught up with the leader.
     ///
-    /// A voter with the same node id and another directory is replaced, if it has stopped: this is how a
-    /// controller with a new disk gets its vote back. The call may be repeated.
+    /// A stopped voter with the same node id and a different directory is replaced, which is how a controller with a
+    /// new disk rejoins the quorum. The call is safe to retry.
     /// - Parameters:
-    ///   - address: where the other controllers reach it.
-    ///   - directoryID: the id of its metadata log directory, from `millrace storage info`; may be
-    ///     left out while only one controller runs with this node id.
-    ///   - force: make the change even if the live, caught-up voters are no majority afterwards.
-    ///   - validateOnly: check the change, and do not make it.
-    ///   - timeout: how long it may take to catch up.
-    /// - Returns: the voters from then on.
-    /// - Throws: `DUPLICATE_VOTER` if a running voter has this id and another address or directory;
-    ///   `VOTER_NOT_FOUND`, `REQUEST_TIMED_OUT` if it does not follow the leader, or not closely enough;
-    ///   `INVALID_REQUEST` if no live majority would be left.
+    ///   - address: The address at which the other controllers reach it.
+    ///   - directoryID: The id of its metadata log directory, from `millrace storage info`. Optional if only one
+    ///     controller is running with this node id.
+    ///   - force: Applies the change even if the live, caught-up voters would not be a majority.
+    ///   - validateOnly: Validates the change without applying it.
+    ///   - timeout: How long to wait for the controller to catch up.
+    /// - Returns: The new voter set.
+    /// - Throws: `DUPLICATE_VOTER` if a running voter has this id and a different address or directory,
+    ///   `VOTER_NOT_FOUND` or `REQUEST_TIMED_OUT` if the controller is not fetching or does not catch up,
+    ///   `INVALID_REQUEST` if no live majority would remain, or a common error (see `Admin`).
     public func addVoter(
         _ id: Int32, at address: BrokerAddress, directoryID: String? = nil, force: Bool = false,
         validateOnly: Bool = false, timeout: Duration = .seconds(30)
@@ -48,14 +51,15 @@ extension Admin {
         return answer.voters.map(QuorumReplicaDescription.init)
     }
 
-    /// Makes a voter an observer; works for one that is gone for good, too.
+    /// Demotes a voter to an observer, whether or not it is running.
     ///
     /// - Parameters:
-    ///   - directoryID: if given, only a voter with this metadata log directory is removed.
-    ///   - force: make the change even if the live, caught-up voters are no majority afterwards.
-    ///   - validateOnly: check the change, and do not make it.
-    /// - Returns: the voters from then on.
-    /// - Throws: `VOTER_NOT_FOUND`; `INVALID_REQUEST` for the last voter, or if no live majority would be left.
+    ///   - directoryID: If set, only a voter with this metadata log directory is removed.
+    ///   - force: Applies the change even if the live, caught-up voters would not be a majority.
+    ///   - validateOnly: Validates the change without applying it.
+    /// - Returns: The new voter set.
+    /// - Throws: `VOTER_NOT_FOUND`, `INVALID_REQUEST` for the last voter or if no live majority would remain, or a
+    ///   common error (see `Admin`).
     public func removeVoter(
         _ id: Int32, directoryID: String? = nil, force: Bool = false, validateOnly: Bool = false,
         timeout: Duration = .seconds(30)
@@ -96,18 +100,17 @@ extension Admin {
         return answer.voters
     }
 
-    /// Hands the leadership to another voter at once, without an election timeout.
+    /// Transfers the quorum leadership to another voter without waiting for an election timeout.
     ///
-    /// - Parameter target: the voter that should lead; the one with most of the log if `nil`.
-    /// - Returns: who leads then.
-    /// - Throws: `VOTER_NOT_FOUND`; `INVALID_REQUEST` if the target is down or lagging, and the leader stays;
-    ///   `REQUEST_TIMED_OUT` if the target doesn't take over.
+    /// - Parameter target: The new leader; the most up-to-date voter if `nil`.
+    /// - Returns: The leader after the transfer.
+    /// - Throws: `VOTER_NOT_FOUND`, `INVALID_REQUEST` if the target is down or lagging, `REQUEST_TIMED_OUT` if it does
+    ///   not take over, or a common error (see `Admin`).
     public func transferLeadership(
         to target: Int32? = nil, timeout: Duration? = nil
     ) async throws(MillraceError) -> QuorumLeader {
         var request = WireTransferLeadershipRequest()
-        // Chosen here, so that a second attempt can't move the leadership once more: the way to the old
-        // leader may break off before its answer has come.
+        // Choose the successor here, so that a retry after a lost response cannot transfer the leadership twice.
         var successor = target
         if successor == nil { successor = try await describeQuorum(timeout: timeout).successor }
         if let successor { request.to = successor }
@@ -117,12 +120,12 @@ extension Admin {
         return QuorumLeader(id: answer.leaderID, epoch: answer.leaderEpoch)
     }
 
-    // MARK: The metadata
+    // MARK: Metadata
 
-    /// What lies at a path of the cluster's metadata, as the active controller has it now.
+    /// Returns the entry at a path of the active controller's metadata tree.
     ///
-    /// - Parameter path: such as `/topics/NAME/partitions/0`; the root is `/`.
-    /// - Throws: `RESOURCE_NOT_FOUND`.
+    /// - Parameter path: An absolute path, such as `/topics/NAME/partitions/0`.
+    /// - Throws: `RESOURCE_NOT_FOUND`, or a common error (see `Admin`).
     public func showMetadata(
         at path: String = "/"
     ) async throws(MillraceError) -> MetadataEntry {
@@ -136,13 +139,13 @@ extension Admin {
             offset: answer.offset)
     }
 
-    /// Committed records of the metadata log, decoded.
+    /// Returns decoded committed records of the metadata log.
     ///
     /// - Parameters:
-    ///   - offset: where to begin; at the log's start if `nil`.
-    ///   - maxRecords: the most to return; there may be fewer.
-    /// - Throws: `OFFSET_OUT_OF_RANGE` for an offset that a snapshot has replaced, or that is not
-    ///   committed yet.
+    ///   - offset: The first offset; the log start offset if `nil`.
+    ///   - maxRecords: The maximum number of records; the result may have fewer.
+    /// - Throws: `OFFSET_OUT_OF_RANGE` for an offset that is covered by a snapshot or not yet committed, or a common
+    ///   error (see `Admin`).
     public func dumpMetadata(
         from offset: Int64? = nil, maxRecords: Int = 1_000
     ) async throws(MillraceError) -> MetadataDump {
@@ -161,10 +164,10 @@ extension Admin {
     }
 }
 
-// MARK: From the wire
+// MARK: Wire conversion
 
 extension QuorumDescription {
-    /// The voter that has most of the log after the leader; `nil` if the leader has heard from no other.
+    /// The most up-to-date voter other than the leader; `nil` if none has fetched from the leader.
     ///
     /// In an idle quorum a dead voter has the whole log too, so the latest fetch breaks a tie.
     fileprivate var successor: Int32? {

@@ -1,26 +1,25 @@
 internal import Essentials
 internal import Protocol
 
-/// A log that a broker has set aside, because nothing showed that its topic was deleted, or because the log
-/// could not be read.
+/// A log that a broker quarantined because it is unreadable, or its topic is unknown but not known to be deleted.
 public struct StrayLogDescription: Sendable, Hashable {
     public var broker: Int32
-    /// The log directory it is in.
+    /// The log directory that contains the log.
     public var directory: String
-    /// What its folder there is called now.
+    /// The current name of the log's own directory.
     public var name: String
     public var topic: String
     public var partition: Int32
-    /// `nil` when that can't be read.
+    /// `nil` if the topic id is unreadable.
     public var topicID: String?
-    /// The bytes of all segments.
+    /// The total size of all segments, in bytes.
     public var size: Int64
-    /// The newest leader epoch that it knows of; -1 for none.
+    /// The latest leader epoch in the log; -1 for none.
     public var lastLeaderEpoch: Int32
     public var logEndOffset: Int64
 }
 
-/// A topic that brokers have logs of, and that the metadata have lost, as a whole or in part.
+/// A topic whose logs exist on brokers, but which is wholly or partly missing from the metadata.
 public struct LostTopicDescription: Sendable, Hashable {
     /// One broker's log of a partition.
     public struct Copy: Sendable, Hashable {
@@ -36,28 +35,30 @@ public struct LostTopicDescription: Sendable, Hashable {
     public var copies: [Copy]
 }
 
-/// What brokers have set aside, or can't use because the metadata are older than their logs.
+/// The logs that are quarantined, or unusable because they are newer than the metadata.
 public struct LostLogs: Sendable, Hashable {
-    /// Topics that can be restored, by name.
+    /// The topics that can be restored, sorted by name.
     public var topics: [LostTopicDescription] = []
-    /// All logs that were set aside.
+    /// All quarantined logs.
     public var strays: [StrayLogDescription] = []
-    /// Brokers that are registered and did not answer: they may have more, and newer logs.
+    /// The registered brokers that did not respond, which may have additional or newer logs.
     public var silentBrokers: [Int32] = []
 }
 
-/// What became of a partition of a restored topic.
+/// A partition of a restored topic.
 public struct RestoredPartition: Sendable, Hashable {
     public var partition: Int32
     public var leader: Int32
     public var replicas: [Int32]
     public var logEndOffset: Int64
-    /// No broker has a log of it, and it begins anew.
+    /// Whether the partition starts empty, because no broker has a log for it.
     public var isEmpty: Bool
 }
 
 extension Admin {
-    /// Everything that could be restored, by what all brokers say.
+    /// Queries all brokers for logs that can be restored.
+    ///
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func lostLogs() async throws(MillraceError) -> LostLogs {
         var found = LostLogs()
         var copies = CopiesByTopic()
@@ -86,11 +87,11 @@ extension Admin {
         return found
     }
 
-    /// Makes a topic again, with its id; the best log of each partition leads.
+    /// Recreates a topic with its original id and elects the most complete log of each partition.
     ///
-    /// Its configs are lost: no records are removed from it until some are set.
-    /// - Parameter name: what it is called from now on; as before if `nil`.
-    /// - Throws: `TOPIC_ALREADY_EXISTS` when another topic has the name by now.
+    /// The topic's configs are not restored, and no records are deleted until configs are set.
+    /// - Parameter name: A new name for the topic; `nil` keeps the original name.
+    /// - Throws: `TOPIC_ALREADY_EXISTS` if the name is now taken, `INVALID_REQUEST`, or a common error (see `Admin`).
     public func restoreTopic(
         _ topic: LostTopicDescription, as name: String? = nil, validateOnly: Bool = false
     ) async throws(MillraceError) -> [RestoredPartition] {
@@ -115,11 +116,11 @@ extension Admin {
         }
     }
 
-    /// Lets a replica that has lost its records use a log that its broker has set aside.
+    /// Replaces the log of a replica that has lost its records with a stray log on the same broker.
     ///
-    /// Use this when no other replica has the records, and the broker can't tell which topic the log belongs
-    /// to.
-    /// - Throws: `INVALID_REQUEST` when the replica has records.
+    /// Use this if no other replica has the records and the broker cannot read the log's topic id.
+    /// - Throws: `INVALID_REQUEST` if the replica has records, `INVALID_ARGUMENT` for an unknown broker, or a common
+    ///   error (see `Admin`).
     public func useStrayLog(_ log: StrayLogDescription) async throws(MillraceError) {
         let broker = try await describeCluster().nodes.first {
             $0.role == .broker && $0.id == log.broker
@@ -134,7 +135,9 @@ extension Admin {
             request)
     }
 
-    /// Deletes logs for good that were set aside; returns how many were still there.
+    /// Permanently deletes stray logs and returns how many were found.
+    ///
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func deleteStrayLogs(
         _ logs: [StrayLogDescription]
     ) async throws(MillraceError) -> Int {
@@ -152,16 +155,16 @@ extension Admin {
     }
 }
 
-/// The logs of all topics that brokers have, whether in use or set aside.
+/// The active and stray logs of all brokers, grouped by topic.
 private struct CopiesByTopic {
     struct Topic {
         var name: String
         var isSetAside = false
         var isAheadOfMetadata = false
-        /// By partition and broker.
+        /// Keyed by partition and broker.
         var copies: [[Int32]: LostTopicDescription.Copy] = [:]
 
-        /// If a broker has several logs of the partition, it will use the one that goes furthest.
+        /// Adds a log, keeping only the most complete one per partition and broker, as the broker will.
         mutating func add(_ copy: LostTopicDescription.Copy) {
             let key = [copy.partition, copy.broker]
             if let other = copies[key],
@@ -174,7 +177,7 @@ private struct CopiesByTopic {
         }
     }
 
-    /// By their ids.
+    /// Keyed by topic id.
     private(set) var topics: [String: Topic] = [:]
 
     mutating func add(_ answer: WireDescribeLogDirsResponse) {
@@ -202,7 +205,7 @@ private struct CopiesByTopic {
 }
 
 extension TopicDescription {
-    /// Whether there is a partition of which the metadata don't say who may lead it.
+    /// Whether some partition has no leader, no ISR and no ELR.
     fileprivate var hasNoCandidates: Bool {
         partitions.contains {
             $0.leader == nil && $0.isr.isEmpty && $0.eligibleLeaderReplicas.isEmpty

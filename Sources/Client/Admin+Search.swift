@@ -3,55 +3,57 @@ internal import FoundationEssentials
 public import NIOCore
 internal import Protocol
 
-/// What to look for in a partition; a record has to meet every condition that is set.
+/// The conditions of a search, all of which a record must meet.
 public struct RecordQuery: Sendable, Hashable {
-    /// The whole key.
+    /// Matches the exact key.
     public var key: ByteBuffer?
-    /// A header of this name, with this whole value unless that is `nil`.
+    /// Matches a header with this name and, unless it is `nil`, exactly this value.
     public var header: RecordHeader?
-    /// Somewhere in the key or in the value; upper and lower case differ.
+    /// Matches a case-sensitive substring of the key or the value.
     public var text: String?
-    /// The value is JSON with something at this path, such as `customer.id` or `items[*].sku`.
+    /// Matches JSON values in which this path exists, such as `customer.id` or `items[*].sku`.
     public var jsonPath: String?
-    /// What is at `jsonPath`: the text of a string, or a number, `true`, `false` or `null` as it is written.
+    /// The value required at `jsonPath`: the contents of a string, or the literal text of a number, boolean or `null`.
     public var jsonValue: String?
-    /// In milliseconds since 1970; the end is exclusive.
+    /// The timestamp range in milliseconds since the Unix epoch, with an exclusive end.
     public var fromTime: Int64?
     public var toTime: Int64?
-    /// The end is exclusive.
+    /// The offset range, with an exclusive end.
     public var fromOffset: Int64?
     public var toOffset: Int64?
     public var isolation = ConsumerConfiguration.Isolation.readCommitted
-    /// The most hits of one call, up to 1,000.
+    /// The maximum number of hits per call, up to 1,000.
     public var maxHits: Int32 = 100
-    /// What the key, the headers and the value of a hit together are cut to, up to 8 MiB.
+    /// The total size to which the key, headers and value of a hit are truncated, up to 8 MiB.
     public var maxHitBytes: Int32 = 1 << 20
 
     public init() {}
 }
 
-/// What one call of a search has found, and how far it has come.
+/// The hits and the progress of one search call.
 public struct SearchPage: Sendable {
     public struct Hit: Sendable, Hashable {
-        /// Its `leaderEpoch` is not known, and -1.
+        /// The matching record, whose `leaderEpoch` is always -1.
         public var record: ConsumedRecord
-        /// Something of the record was cut off or left out.
+        /// Whether part of the record was omitted.
         public var isTruncated: Bool
     }
 
-    /// By their offsets.
+    /// Sorted by offset.
     public var hits: [Hit]
-    /// The query for the rest of the records that were there at the first call; `nil` when the search is complete.
+    /// The query for the remaining records that existed at the first call; `nil` when the search is complete.
     public var rest: RecordQuery?
-    /// About how many bytes of the log this call has come past, and how many are left.
+    /// Approximately how many log bytes this call scanned, and how many remain.
     public var scannedBytes: Int64
     public var remainingBytes: Int64
 }
 
 extension Admin {
-    /// Has a partition's leader look through its records for a moment; only the hits travel.
+    /// Scans part of a partition on its leader and returns only the matching records.
     ///
-    /// Call it again with the answer's `rest` until there is none. Partitions may be searched at the same time.
+    /// Call it again with the page's `nextQuery` until that is `nil`. Partitions can be searched concurrently.
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, `INVALID_REQUEST` for an invalid query, `LEADER_NOT_AVAILABLE`, or a
+    ///   common error (see `Admin`).
     public func search(
         _ query: RecordQuery, topic: String, partition: Int32
     ) async throws(MillraceError) -> SearchPage {
@@ -98,7 +100,7 @@ extension WireSearchRequest {
 }
 
 extension WirePayload {
-    /// `nil` for none; no answer has the form `json`.
+    /// The payload's bytes or `nil`, given that responses never use the `json` form.
     fileprivate var storedBytes: ByteBuffer? {
         switch form {
         case .text(let text)?: ByteBuffer(string: text)

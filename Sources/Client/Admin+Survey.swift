@@ -2,13 +2,14 @@ internal import Essentials
 internal import NIOCore
 internal import Protocol
 
-/// Asking every node for what it knows, for the time when no controller speaks for the cluster.
+/// Direct queries of each node, which work without an active controller.
 extension Admin {
-    /// Asks the nodes that are known, and those that they know of, at the same time.
+    /// Concurrently queries the known nodes, and the nodes that they report.
     ///
     /// - Parameters:
-    ///   - limit: how long to wait; a node that has not answered by then counts as silent.
-    ///   - includesBrokers: whether every broker is asked too, or just one that leads to the others.
+    ///   - limit: How long to wait before a node is considered unreachable.
+    ///   - includesBrokers: Whether to also query the brokers that the nodes report.
+    /// - Throws: `CLIENT_CLOSED` or `CANCELLED`. Errors of individual nodes are in `ClusterStatus.failures`.
     public func surveyNodes(
         within limit: Duration = .seconds(1), includesBrokers: Bool = true
     ) async throws(MillraceError) -> ClusterSurvey {

@@ -1,15 +1,15 @@
 internal import Protocol
 internal import SwiftProtobuf
 
-/// A transactional id, and its newest transaction.
+/// A transactional id and its latest transaction.
 public struct TransactionDescription: Sendable, Hashable {
     public var transactionalID: String
     public var producerID: Int64
     public var epoch: Int32
-    /// In Kafka's words: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort.
+    /// Kafka's state name: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort.
     public var state: String
     public var timeoutMilliseconds: Int32
-    /// Milliseconds since 1970; `nil` unless it is open, or about to end.
+    /// Milliseconds since the Unix epoch; `nil` unless the transaction is ongoing or completing.
     public var startedAt: Int64?
     public var partitions: [TopicPartition]
     /// The groups whose offsets the transaction commits.
@@ -17,12 +17,15 @@ public struct TransactionDescription: Sendable, Hashable {
     public var coordinator: Int32
 }
 
-/// Transactions from outside.
+/// Transaction administration.
 extension Admin {
+    /// Lists transactions.
+    ///
     /// - Parameters:
-    ///   - id: only this transactional id.
-    ///   - openOnly: only those whose transaction is open, or about to end.
-    ///   - timeout: how long to try.
+    ///   - id: If not empty, lists only this transactional id.
+    ///   - openOnly: Lists only transactions that are ongoing or completing.
+    ///   - timeout: How long to retry; `metadataTimeout` if `nil`.
+    /// - Throws: `COORDINATOR_NOT_AVAILABLE`, or a common error (see `Admin`).
     public func listTransactions(
         id: String = "", openOnly: Bool = false, timeout: Duration? = nil
     ) async throws(MillraceError) -> [TransactionDescription] {
@@ -43,15 +46,17 @@ extension Admin {
         }
     }
 
-    /// Aborts the open transaction of a transactional id; its producer hears of it at its next call.
+    /// Aborts the open transaction of a transactional id, which fails its producer's next request.
     ///
-    /// - Throws: `TRANSACTIONAL_ID_NOT_FOUND`, or `INVALID_TXN_STATE` if none is open.
+    /// - Throws: `TRANSACTIONAL_ID_NOT_FOUND`, `INVALID_TXN_STATE` if none is open, or a common error (see `Admin`).
     public func abortTransaction(_ id: String) async throws(MillraceError) {
         let _: WireAbortTransactionResponse = try await core.callTransactions(
             "Abort", WireAbortTransactionRequest.with { $0.transactionalID = id })
     }
 
-    /// Where the transactions begin that are open in a partition, the oldest first.
+    /// Returns the first offsets of the open transactions in a partition, oldest first.
+    ///
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, or a common error (see `Admin`).
     public func openTransactions(
         in partition: TopicPartition
     ) async throws(MillraceError) -> [(producerID: Int64, start: Int64)] {
@@ -65,7 +70,10 @@ extension Admin {
         }
     }
 
-    /// Aborts in one partition a transaction that its coordinator has forgotten.
+    /// Aborts a hanging transaction, which its coordinator has lost, in one partition.
+    ///
+    /// - Throws: `INVALID_TXN_STATE` if no open transaction starts at `start`, `UNKNOWN_TOPIC_OR_PARTITION`, or a
+    ///   common error (see `Admin`).
     public func abortTransaction(in partition: TopicPartition, startingAt start: Int64)
         async throws(MillraceError)
     {

@@ -1,10 +1,15 @@
 internal import Essentials
 internal import Protocol
 
-/// Creates, deletes and describes topics; changes configs and feature levels; describes the cluster,
-/// its metadata and its metadata quorum, and changes the quorum's voters.
+/// The administrative client, which manages topics, configs, groups, transactions and the metadata quorum.
 ///
-/// Any broker takes a call and passes it on to the active controller. Usable from any thread.
+/// Any broker accepts a request and forwards it to the active controller or the responsible broker. Thread-safe.
+///
+/// In addition to the errors that it documents, every method can throw these **common errors**:
+/// - `NETWORK_EXCEPTION`, `REQUEST_TIMED_OUT` or another retriable error, if retries did not succeed in time.
+/// - `SASL_AUTHENTICATION_FAILED`, or an `*_AUTHORIZATION_FAILED` error for the resource concerned.
+/// - `THROTTLING_QUOTA_EXCEEDED`, or `UNSUPPORTED_VERSION` if the cluster is too old for the request.
+/// - `CLIENT_CLOSED`, or `CANCELLED` if the task is cancelled.
 public final class Admin: Sendable {
     static let service = MethodPath.admin
     let client: MillraceClient
@@ -16,10 +21,11 @@ public final class Admin: Sendable {
 
     // MARK: Topics
 
-    /// Creates a topic and answers once the change is committed; brokers learn of it moments later.
+    /// Creates a topic and returns once the change is committed; brokers learn of it shortly afterwards.
     ///
-    /// A call whose answer is lost on the way is made again: its id, chosen here, keeps that from
-    /// failing because the topic is there.
+    /// The request carries an idempotency key, so a retry after a lost response does not fail because the topic exists.
+    /// - Throws: `TOPIC_ALREADY_EXISTS`, `INVALID_TOPIC_EXCEPTION`, `INVALID_PARTITIONS`, `INVALID_REPLICATION_FACTOR`,
+    ///   `INVALID_CONFIG`, `POLICY_VIOLATION` if a limit is exceeded, or a common error (see `Admin`).
     public func createTopic(
         _ topic: NewTopic, validateOnly: Bool = false, timeout: Duration? = nil
     ) async throws(MillraceError) -> CreatedTopic {
@@ -37,13 +43,13 @@ public final class Admin: Sendable {
             replicationFactor: answer.replicationFactor)
     }
 
-    /// Adds partitions to a topic while it is in use, so that it has `count` in the end; to ask for as many as
-    /// there are changes nothing.
+    /// Increases a topic's partition count to `count`, online.
     ///
-    /// Producers, consumer groups and other brokers notice by themselves. Records with a key may go to another
-    /// partition from then on.
-    /// - Returns: how many are new.
-    /// - Throws: `INVALID_PARTITIONS` for fewer than there are.
+    /// Requesting the current count changes nothing. Producers and consumer groups discover the new partitions
+    /// automatically. A key may map to a different partition afterwards.
+    /// - Returns: The number of new partitions.
+    /// - Throws: `INVALID_PARTITIONS` if `count` is below the current count, `UNKNOWN_TOPIC_OR_PARTITION`, or a common
+    ///   error (see `Admin`).
     @discardableResult
     public func createPartitions(
         of topic: String, upTo count: Int32, validateOnly: Bool = false
@@ -57,28 +63,30 @@ public final class Admin: Sendable {
         return answer.created
     }
 
-    /// Deletes a topic with all its records: the one that has this name now.
+    /// Deletes the topic that currently has this name, with all its records.
     ///
-    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`.
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, or a common error (see `Admin`).
     public func deleteTopic(_ name: String) async throws(MillraceError) {
         var request = WireDeleteTopicRequest()
         request.name = name
-        // By its id, so that repeating the call can't delete a later topic of that name.
+        // Delete by id, so that a retry cannot delete a recreated topic of the same name.
         request.topicID = try await describeTopic(name).id
         let _: WireDeleteTopicResponse = try await core.callAny(
             Self.service + "DeleteTopic", request)
     }
 
-    /// Every topic, by name.
+    /// Returns all topics, sorted by name.
+    ///
+    /// - Throws: `NETWORK_EXCEPTION`, or another common error (see `Admin`).
     public func listTopics() async throws(MillraceError) -> [TopicDescription] {
         let answer = try await metadata(of: [])
         return answer.topics.filter(\.error.isEmpty).map(TopicDescription.init)
             .sorted { $0.name < $1.name }
     }
 
-    /// One topic; one that is unknown is looked for a moment longer, as it may be new.
+    /// Describes a topic, waiting up to `unknownTopicTimeout` in case it has just been created.
     ///
-    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`.
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, or a common error (see `Admin`).
     public func describeTopic(_ name: String) async throws(MillraceError) -> TopicDescription {
         _ = try await core.topic(name)
         let answer = try await metadata(of: [name])
@@ -92,20 +100,22 @@ public final class Admin: Sendable {
     private func metadata(of topics: [String]) async throws(MillraceError) -> WireMetadataResponse {
         var request = WireMetadataRequest()
         request.topics = topics
-        // A broker that is cut off from the controllers may not know the newest leaders.
+        // A broker that is partitioned from the controllers may have stale leaders.
         return try await core.callAny(
             MethodPath.metadata, request, isGood: { $0.unconfirmedMs == 0 })
     }
 
     // MARK: Cluster
 
-    /// How long one node may take to answer: at most half of the time there is, so that another node can be
-    /// asked.
+    /// Returns the timeout for one node: at most half of the total, which leaves time to try another.
     static func attempt(within timeout: Duration?) -> Duration {
         min(.seconds(2), (timeout ?? .seconds(4)) / 2)
     }
 
-    /// - Parameter timeout: how long to look for a node that answers; `metadataTimeout` if `nil`.
+    /// Returns the cluster's brokers and controllers.
+    ///
+    /// - Parameter timeout: How long to retry; `metadataTimeout` if `nil`.
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeCluster(
         timeout: Duration? = nil
     ) async throws(MillraceError) -> ClusterDescription {
@@ -118,24 +128,27 @@ public final class Admin: Sendable {
             nodes: answer.nodes.map(NodeDescription.init).sorted { $0.id < $1.id })
     }
 
-    /// Forgets a broker that will not come back.
+    /// Unregisters a decommissioned broker, which must be fenced and host no replicas.
     ///
-    /// It must be fenced, and hold no replicas.
-    /// - Throws: `BROKER_ID_NOT_REGISTERED`, or `INVALID_REQUEST` while it serves or holds replicas.
+    /// - Throws: `BROKER_ID_NOT_REGISTERED`, `INVALID_REQUEST` if the broker is active or hosts replicas, or a common
+    ///   error (see `Admin`).
     public func unregisterBroker(_ id: Int32) async throws(MillraceError) {
         var request = WireUnregisterBrokerRequest()
         request.id = id
         let _: WireUnregisterBrokerResponse = try await core.callAny(
             Self.service + "UnregisterBroker", request
         ) { error in
-            // An earlier attempt, whose answer was lost, has unregistered the broker.
+            // An earlier attempt, whose response was lost, unregistered the broker.
             error.code == .brokerIDNotRegistered ? .init() : nil
         }
     }
 
     // MARK: Offsets
 
-    /// Where a position lies in a partition now.
+    /// Resolves a position in a partition to an offset (ListOffsets).
+    ///
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, `LEADER_NOT_AVAILABLE`, `INVALID_REQUEST` for `StartPosition.offset`, or
+    ///   a common error (see `Admin`).
     public func offset(
         of position: StartPosition, topic: String, partition: Int32
     ) async throws(MillraceError) -> FoundOffset {
@@ -164,12 +177,12 @@ public final class Admin: Sendable {
 extension Admin {
     // MARK: Records
 
-    /// Removes the oldest records of a partition: those before `offset`, or all that are committed.
+    /// Deletes a partition's records before `offset`, or all committed records if `offset` is `nil`.
     ///
-    /// They are gone from every in-sync replica when this returns; offsets are not used again.
-    /// - Returns: the partition's new first offset.
-    /// - Throws: `OFFSET_OUT_OF_RANGE` above what is committed, `POLICY_VIOLATION` for a topic that is
-    ///   only compacted, `REQUEST_TIMED_OUT` if an in-sync replica takes too long.
+    /// Returns once every in-sync replica has deleted them. Offsets are not reused.
+    /// - Returns: The new log start offset.
+    /// - Throws: `OFFSET_OUT_OF_RANGE` above the high watermark, `POLICY_VIOLATION` for a compact-only topic,
+    ///   `REQUEST_TIMED_OUT` if an in-sync replica is too slow, or a common error (see `Admin`).
     @discardableResult
     public func deleteRecords(
         of topic: String, partition: Int32, before offset: Int64?, timeout: Duration = .seconds(30)
@@ -187,7 +200,9 @@ extension Admin {
         return answer.logStartOffset
     }
 
-    /// What a topic's replicas take on the disks of the brokers that answer.
+    /// Returns the disk usage of a topic's replicas on all reachable brokers.
+    ///
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, or a common error (see `Admin`).
     public func describeLogs(
         of topic: String
     ) async throws(MillraceError) -> [ReplicaLogDescription] {
@@ -195,7 +210,9 @@ extension Admin {
         return try await describeLogs(ofAll: [topic])
     }
 
-    /// What replicas take on the disks of the brokers that answer; those of all topics if none is named.
+    /// Returns the disk usage of the replicas of `topics`, or of all topics if empty, on all reachable brokers.
+    ///
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeLogs(
         ofAll topics: [String]
     ) async throws(MillraceError) -> [ReplicaLogDescription] {
@@ -212,7 +229,7 @@ extension Admin {
                     BrokerAddress(host: broker.host, port: broker.port),
                     Self.service + "DescribeLogDirs", request)
             } catch {
-                // A broker that has just died is left out, like those that are fenced.
+                // Skip a broker that has just failed, like a fenced one.
                 guard error.isRetriable else { throw error }
                 continue
             }
@@ -239,12 +256,14 @@ extension Admin {
 }
 
 extension Admin {
-    /// Begins to move a replica to another log directory of its broker, while it is in use.
+    /// Starts moving a replica to another log directory of the same broker, online.
     ///
-    /// `describeLogs` shows how far it has come.
+    /// `describeLogs` shows the progress.
     /// - Parameters:
-    ///   - directory: one of the broker's `log.dirs`; the one where it is ends a move.
-    ///   - bytesPerSecond: how fast it is copied; as fast as the disks allow when `nil`.
+    ///   - directory: One of the broker's `log.dirs`. The replica's current directory cancels a move.
+    ///   - bytesPerSecond: The copy throttle; unlimited if `nil`.
+    /// - Throws: `INVALID_ARGUMENT` for an unknown broker, `UNKNOWN_TOPIC_OR_PARTITION`, `LOG_DIR_NOT_FOUND`,
+    ///   `KAFKA_STORAGE_ERROR` if the directory or the replica is offline, or a common error (see `Admin`).
     public func moveLog(
         of topic: String, partition: Int32, on broker: Int32, to directory: String,
         bytesPerSecond: Int64? = nil
@@ -269,7 +288,7 @@ extension Admin {
     }
 }
 
-// MARK: From the wire
+// MARK: Wire conversion
 
 extension LogCompactionDescription {
     init(_ compaction: WireCompactionDescription) {

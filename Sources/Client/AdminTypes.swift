@@ -1,9 +1,9 @@
-/// A topic and where its partitions are.
+/// A topic and the state of its partitions.
 public struct TopicDescription: Sendable, Hashable {
     public var name: String
     public var id: String
     public var partitions: [PartitionDescription]
-    /// Whether brokers keep the topic for themselves: it may be read, and not be written to.
+    /// Whether this is an internal topic, which clients may read but not write.
     public var isInternal = false
 }
 
@@ -16,69 +16,68 @@ public struct PartitionDescription: Sendable, Hashable {
     public var replicas: [Int32]
     public var isr: [Int32]
     public var eligibleLeaderReplicas: [Int32]
-    /// Replicas that can't serve: their broker is not live, or can't use this log, because of a log
-    /// directory that failed or of damaged records.
+    /// The replicas whose broker is down, whose log directory has failed, or whose log is corrupt.
     public var offlineReplicas: [Int32]
-    /// While the partition is reassigned, the replicas that it is to have in the end; else empty.
+    /// The target replicas of the reassignment in progress, if any.
     public var targetReplicas: [Int32] = []
     /// The members of `replicas` that a reassignment is adding.
     public var addingReplicas: [Int32] = []
-    /// Whether an operator has chosen the replicas, so that the cluster does not change them by itself.
+    /// Whether an operator chose the replicas, so that the cluster does not reassign them automatically.
     public var isPinned = false
 
-    /// Replicas that should be in sync and are not; those that are being added don't count yet.
+    /// The out-of-sync replicas, excluding those that a reassignment is adding.
     public var laggingReplicas: [Int32] {
         replicas.filter { !isr.contains($0) && !addingReplicas.contains($0) }
     }
 }
 
-/// What one replica takes on its broker's disk.
+/// The log of one replica on its broker's disk.
 public struct ReplicaLogDescription: Sendable, Hashable {
     public var broker: Int32
-    /// The log directory it is in.
+    /// The log directory that contains the log.
     public var directory: String
     public var topic: String
     public var partition: Int32
-    /// The bytes of all segments.
+    /// The total size of all segments, in bytes.
     public var size: Int64
     public var logStartOffset: Int64
     public var logEndOffset: Int64
     public var segments: Int
-    /// The copy that a move to this directory makes; `nil` for the replica itself.
+    /// Set if this is a future replica: the destination of a move between log directories.
     public var move: ReplicaLogMove?
-    /// How far it is compacted; `nil` for a topic that isn't.
+    /// `nil` if the topic is not compacted.
     public var compaction: LogCompactionDescription?
 }
 
-/// How far a replica's move to another log directory has come.
+/// The progress of a replica's move to another log directory.
 public struct ReplicaLogMove: Sendable, Hashable {
     public var copiedBytes: Int64
-    /// 0 until it begins.
+    /// 0 until the copy starts.
     public var totalBytes: Int64
-    /// Why it was given up; `nil` while it goes on.
+    /// Why the move failed; `nil` while it is in progress.
     public var error: String?
 }
 
-/// How far a replica's log is compacted.
+/// The compaction state of a replica's log.
 public struct LogCompactionDescription: Sendable, Hashable {
-    /// Everything below is compacted.
+    /// The log is compacted below this offset.
     public var firstDirtyOffset: Int64
-    /// The bytes that could be compacted; `nil` before the broker has looked for the first time.
+    /// The cleanable bytes; `nil` before the cleaner's first scan.
     public var dirtyBytes: Int64?
-    /// The share of them in what is compacted or could be.
+    /// The ratio of dirty bytes to the sum of clean and dirty bytes.
     public var dirtyRatio: Double?
-    /// How far the compaction is that is under way, from 0 to 1; `nil` without one.
+    /// The progress of the running compaction, from 0 to 1; `nil` if none is running.
     public var progress: Double?
 }
 
 /// A topic to be created.
 public struct NewTopic: Sendable, Hashable {
     public var name: String
-    /// The cluster's default when `nil`.
+    /// `nil` selects the cluster's default.
     public var partitions: Int32?
-    /// The cluster's default when `nil`: 3, or as many as there are brokers.
+    /// `nil` selects the cluster's default: 3, or the number of brokers if there are fewer.
     public var replicationFactor: Int32?
-    /// Topic configs by Kafka's names, such as `min.insync.replicas`.
+    /// Topic configs with Kafka's names, such as `min.insync.replicas`.
     public var configs: [String: String]
 
     public init(
@@ -102,7 +101,7 @@ public struct CreatedTopic: Sendable, Hashable {
 
 public struct ClusterDescription: Sendable, Hashable {
     public var clusterID: String
-    /// `nil` while no controller leads.
+    /// `nil` if there is no active controller.
     public var activeController: Int32?
     public var nodes: [NodeDescription]
 }
@@ -118,22 +117,21 @@ public struct NodeDescription: Sendable, Hashable {
     public var host: String
     public var port: Int
     public var rack: String?
-    /// Brokers only: registered, but not serving.
+    /// For brokers, whether the broker is registered but not serving clients.
     public var isFenced: Bool?
     public var brokerEpoch: Int64?
-    /// Brokers only: how many partitions it leads, and hosts.
+    /// For brokers, the number of partitions led and of replicas hosted.
     public var leaders: Int?
     public var replicas: Int?
-    /// Brokers only: how many of these replicas it can't use, because of a log directory that failed or
-    /// of damaged records.
+    /// For brokers, the number of replicas that are offline because of a failed log directory or corrupt records.
     public var offlineReplicas: Int?
-    /// Brokers only: it gets no new replicas.
+    /// For brokers, whether the broker is excluded from new replica assignments.
     public var isCordoned = false
 }
 
-/// An offset found by `Admin.offset(of:)`.
+/// The result of `Admin.offset(of:topic:partition:)`.
 public struct FoundOffset: Sendable, Hashable {
-    /// `nil` when no record has the time asked for, or a later one.
+    /// `nil` if no record is at or after the requested timestamp.
     public var offset: Int64?
     public var timestamp: Int64?
     public var leaderEpoch: Int32?

@@ -1,32 +1,31 @@
 internal import NIOCore
 internal import Records
 
-/// What a broker recognises a batch by that it is sent again, with the id of its producer.
+/// The producer epoch and base sequence by which a broker detects a duplicate batch.
 struct BatchNumber: Hashable, Sendable {
     var epoch: Int16
-    /// Of the batch's first record: sequences count records.
+    /// The sequence number of the batch's first record.
     var sequence: Int32
 }
 
-/// How a producer numbers the batches of one partition, so that brokers take each of them once, and in order.
+/// Assigns sequence numbers to the batches of one partition, for idempotent writes.
 struct BatchNumbers: Equatable, Sendable {
-    /// The next batch's.
     private(set) var next = BatchNumber(epoch: 0, sequence: 0)
 
-    /// The number of a batch with so many records.
+    /// Returns the sequence for a batch of `recordCount` records, and advances the counter.
     mutating func take(_ recordCount: Int) -> BatchNumber {
         defer { next = next.after(recordCount) }
         return next
     }
 
-    /// Gives the numbers from `number` on again, to other batches.
+    /// Rewinds the counter, so that the sequences from `number` on are assigned again.
     mutating func takeBack(to number: BatchNumber) {
         next = number
     }
 
-    /// Begins the next epoch, whose sequences start with 0; false after the last one there is.
+    /// Starts the next epoch at sequence 0, or returns false if the epochs are exhausted.
     ///
-    /// A broker that has a batch of the new epoch refuses those of older ones that are still on their way.
+    /// Once a broker has a batch of the new epoch, it rejects in-flight batches of older epochs.
     mutating func beginEpoch() -> Bool {
         guard next.epoch < .max else { return false }
         next = BatchNumber(epoch: next.epoch + 1, sequence: 0)
@@ -35,7 +34,7 @@ struct BatchNumbers: Equatable, Sendable {
 }
 
 extension BatchNumber {
-    /// The number that comes after a batch with so many records.
+    /// Returns the sequence that follows a batch of `recordCount` records, wrapping at `Int32.max`.
     func after(_ recordCount: Int) -> BatchNumber {
         BatchNumber(
             epoch: epoch, sequence: Int32((Int64(sequence) + Int64(recordCount)) & Int64(Int32.max))
@@ -43,14 +42,13 @@ extension BatchNumber {
     }
 }
 
-/// The id under which a producer numbers its batches, which a broker gives out.
+/// The state of a producer's request for a producer id.
 enum ProducerIdentity {
-    /// A broker is asked for the first time: nothing is sent before it has answered, or could not.
+    /// The first InitProducerId request is in flight, and nothing is sent until it completes.
     case asking(Task<Void, Never>)
     case known(Int64)
-    /// Batches are not numbered. Either the configuration or the cluster's release does not allow it, or no
-    /// broker could give out an id: then it is time to ask again at this moment.
+    /// Idempotence is off because it is disabled or unsupported, or until `retryAt` because the request failed.
     case none(askAgainAt: NIODeadline? = nil)
-    /// Batches are not numbered yet, and a broker is asked again.
+    /// Idempotence is still off, and another request is in flight.
     case askingAgain(Task<Void, Never>)
 }

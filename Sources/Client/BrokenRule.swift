@@ -1,12 +1,12 @@
 internal import Glibc
 
-/// Safety rules of the client library that simulated clusters can switch off, to show that they notice.
+/// Deliberate bugs that verify that the cluster simulation detects safety violations in the client.
 ///
-/// Only debug builds, which is to say tests, have the switch: the variable `MILLRACE_TEST_BROKEN_RULE`.
+/// They are enabled by the environment variable `MILLRACE_TEST_BROKEN_RULE`, in debug builds only.
 enum BrokenRule: String {
-    /// A batch that may be in the log gets new numbers when it is sent again.
+    /// A retried batch that may already be in the log gets new sequence numbers.
     case renumberUnknown
-    /// A member reads on though its coordinator may have given its partitions away.
+    /// A member keeps consuming after its lease has expired.
     case readWithoutLease
 
     #if DEBUG
@@ -15,7 +15,6 @@ enum BrokenRule: String {
         }
     #endif
 
-    /// Whether this process breaks the rule.
     var isBroken: Bool {
         #if DEBUG
             self == Self.planted

@@ -1,4 +1,4 @@
-/// Where a node listens.
+/// The host and port of a node.
 public struct BrokerAddress: Hashable, Sendable, CustomStringConvertible {
     public var host: String
     public var port: Int
@@ -12,7 +12,7 @@ public struct BrokerAddress: Hashable, Sendable, CustomStringConvertible {
         host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 
-    /// Parses `host:port` or `[ipv6]:port`; `nil` for anything else.
+    /// Parses `host:port` or `[ipv6]:port`, and returns `nil` for any other format.
     public init?(_ text: some StringProtocol) {
         guard let colon = text.lastIndex(of: ":"),
             let port = Int(text[text.index(after: colon)...]), (1...65535).contains(port)
@@ -27,23 +27,23 @@ public struct BrokerAddress: Hashable, Sendable, CustomStringConvertible {
         self.init(host: String(host), port: port)
     }
 
-    /// Parses a bootstrap list: addresses with commas between them, spaces allowed.
+    /// Parses a comma-separated list of bootstrap servers, ignoring spaces around entries.
     ///
-    /// - Throws: `INVALID_ARGUMENT` when the list is empty or an entry is not `host:port`.
+    /// - Throws: `INVALID_ARGUMENT` if the list is empty or an entry is not `host:port`.
     public static func list(_ text: String) throws(MillraceError) -> [BrokerAddress] {
         var addresses: [BrokerAddress] = []
         for entry in text.split(separator: ",") {
             let trimmed = entry.trimmingSpaces()
             guard let address = BrokerAddress(trimmed) else {
                 throw .invalidArgument(
-                    "'\(trimmed)' in the bootstrap list is not host:port; write it like"
+                    "'\(trimmed)' in the bootstrap list is not host:port; use the format"
                         + " 127.0.0.1:9092,127.0.0.1:9093")
             }
             addresses.append(address)
         }
         guard !addresses.isEmpty else {
             throw .invalidArgument(
-                "the bootstrap list is empty; name at least one broker, like 127.0.0.1:9092")
+                "the bootstrap list is empty; specify at least one broker, such as 127.0.0.1:9092")
         }
         return addresses
     }

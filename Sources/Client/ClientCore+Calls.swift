@@ -4,7 +4,7 @@ internal import Protocol
 internal import RPC
 internal import SwiftProtobuf
 
-/// Calls that may be answered by any broker, or only by a partition's leader, with retries.
+/// Requests to any broker or to a partition leader, with retries.
 extension ClientCore {
     /// Waits until the topic's partitions are known.
     ///
@@ -40,16 +40,15 @@ extension ClientCore {
         }
     }
 
-    /// Calls any broker, then another one, until one answers or fails for good.
+    /// Sends a request to one broker after another, until it succeeds or fails permanently.
     ///
-    /// A controller among the bootstrap servers names the brokers for a method that only those have.
-    ///
+    /// If a bootstrap server is a controller that lacks the method, its brokers are tried instead.
     /// - Parameters:
-    ///   - isRepeatable: whether a call whose outcome is unknown may be sent again.
-    ///   - attemptTimeout: how long one broker may take before another one is asked.
-    ///   - answerIfDone: told of the failure of a call that was sent again; returns an answer if the failure
-    ///     means that an earlier attempt did the work, though its answer was lost.
-    ///   - isGood: whether an answer will do; one that will not is returned if no broker has a better one.
+    ///   - isIdempotent: Whether the request may be retried when its outcome is unknown.
+    ///   - attemptTimeout: How long to wait for one broker before trying another.
+    ///   - responseIfApplied: Receives the error of a retry, and returns a response if the error shows that an
+    ///     earlier attempt succeeded.
+    ///   - isFresh: Whether a response is up to date. A stale one is returned only if no broker has a fresh one.
     func callAny<Request: Message & Sendable, Answer: Message & Sendable>(
         _ path: String, _ request: Request, returning: Answer.Type = Answer.self,
         timeout: Duration? = nil, isRepeatable: Bool = true,
@@ -67,15 +66,14 @@ extension ClientCore {
             var known = Set(addresses)
             while !addresses.isEmpty {
                 let address = addresses.removeFirst()
-                // A paused broker must not use up the time in which another one would answer.
+                // A stalled broker must not consume the whole timeout.
                 let attempt =
                     isRepeatable ? min(deadline, now + .init(attemptTimeout)) : deadline
                 switch try await call(path, request, at: address, until: attempt)
                     as Result<Answer, Failure>
                 {
                 case .success(let answer):
-                    // The client learns of the other brokers, so that it does not depend on the bootstrap
-                    // list alone.
+                    // Discover the other brokers, so that the client does not depend on the bootstrap list alone.
                     eventLoop.execute {
                         if self.metadata.brokers.isEmpty { self.refresh { _ in } }
                     }
@@ -103,7 +101,7 @@ extension ClientCore {
                     }
                     if isUnknown { mayBeDone = true }
                     eventLoop.execute { self.doubt(address) }
-                    // A broker that takes too long is not unreachable: it may be waiting for a controller.
+                    // A slow broker is not reported as unreachable, because it may be waiting for a controller.
                     last =
                         error.isConnectionFailure && error.status != .deadlineExceeded
                         ? unreachable(error) : MillraceError(error)
@@ -120,7 +118,7 @@ extension ClientCore {
         }
     }
 
-    /// The active brokers that the node at `address` knows; `nil` unless it responds as a controller.
+    /// Returns the unfenced brokers that the node at `address` knows, or `nil` unless it is a controller.
     private func brokers(
         ofController address: BrokerAddress, timeout: Duration
     ) async -> [BrokerAddress]? {
@@ -133,9 +131,9 @@ extension ClientCore {
         }
     }
 
-    /// Calls the partition's leader, following it when it moves.
+    /// Sends a request to the partition leader, following leader changes.
     ///
-    /// - Parameter request: builds the request for a leader epoch.
+    /// - Parameter request: Builds the request for a leader epoch.
     func callLeader<Request: Message & Sendable, Answer: Message & Sendable>(
         of partition: Int32, in topicName: String, _ path: String,
         returning: Answer.Type = Answer.self, timeout: Duration? = nil,
@@ -147,7 +145,7 @@ extension ClientCore {
         while true {
             let topic = try await topic(topicName)
             guard topic.partitions.indices.contains(Int(partition)) else {
-                // The topic may have got this partition since it was described.
+                // The partition may have been created since the last metadata refresh.
                 if !hasLookedAgain {
                     hasLookedAgain = true
                     try await refreshNow()
@@ -159,7 +157,7 @@ extension ClientCore {
                 done(.success(self.metadata.leader(of: partition, in: topicName)))
             }
             var last = MillraceError(
-                .leaderNotAvailable, "partition \(topicName)-\(partition) has no leader now")
+                .leaderNotAvailable, "partition \(topicName)-\(partition) has no leader")
             if let leader {
                 switch try await call(
                     path, request(leader.epoch), at: leader.address, until: deadline)
@@ -187,12 +185,12 @@ extension ClientCore {
         }
     }
 
-    /// Asks for metadata newer than this call; that nobody answers is not said.
+    /// Refreshes the metadata, ignoring a failure to reach any broker.
     func refreshNow() async throws(MillraceError) {
         let _: Void = try await wait { done in self.refresh { _ in done(.success(())) } }
     }
 
-    /// Calls one node, and no other.
+    /// Sends a request to one node, without retries.
     func callAddress<Request: Message & Sendable, Answer: Message & Sendable>(
         _ address: BrokerAddress, _ path: String, _ request: Request,
         returning: Answer.Type = Answer.self, timeout: Duration? = nil
@@ -206,7 +204,7 @@ extension ClientCore {
         }
     }
 
-    /// One attempt: fails only when the client is closed; what the call came to is in the result.
+    /// Makes one attempt and returns its result, throwing only if the client is closed or the task is cancelled.
     private func call<Request: Message & Sendable, Answer: Message & Sendable>(
         _ path: String, _ request: Request, at address: BrokerAddress, until deadline: NIODeadline
     ) async throws(MillraceError) -> Result<Answer, Failure> {

@@ -2,11 +2,11 @@ internal import Essentials
 internal import NIOCore
 internal import RPC
 
-/// How quickly brokers answer, for those who choose between them.
+/// Broker latency measurements for replica selection.
 extension ClientCore {
-    /// How long the broker at `address` takes to answer a PING; `nil` until that is known.
+    /// Returns the PING round-trip time to the broker at `address`, or `nil` until it has been measured.
     ///
-    /// Measured every two seconds, as long as somebody wants to know.
+    /// The time is measured every two seconds for as long as this method is being called.
     func latency(to address: BrokerAddress) -> Duration? {
         let connection = connection(to: address)
         connection.confirmContact(within: .init(ContactPace.usual))
@@ -14,11 +14,11 @@ extension ClientCore {
             connect(connection)
             return nil
         }
-        // The answer to the newest PING may be long overdue.
+        // The latest PING may be overdue.
         return max(delay, connection.silentSince.map { Duration(now - $0) } ?? .zero)
     }
 
-    /// Has a connection opened, if there is none, by a call that costs its broker next to nothing.
+    /// Opens the connection, if necessary, by sending a cheap health check.
     private func connect(_ connection: RPCClient) {
         connection.unary("/grpc.health.v1.Health/Check", [ByteBuffer()], timeout: .seconds(1)) {
             _ in

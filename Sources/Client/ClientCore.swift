@@ -4,30 +4,29 @@ internal import Protocol
 internal import RPC
 internal import Synchronization
 
-/// What a client's producers and consumers are told, on its loop.
+/// Receives a client's events on its event loop.
 protocol ClientObserver: AnyObject {
-    /// A metadata answer has come.
+    /// Called after each metadata response.
     func metadataChanged()
-    /// Nothing can be asked any more; said once, and last.
+    /// Called once, as the last event.
     func clientClosed()
-    /// The leaders that are relied on, and may not lead any more.
-    func leaderDoubts(now: NIODeadline) -> [(doubt: LeaderDoubt, leader: BrokerAddress?)]
+    /// Returns the leaders in use that may have been replaced.
+    func leaderDoubts(now: NIODeadline) -> [(reason: LeaderDoubt, leader: BrokerAddress?)]
     /// Called every half second.
     func timePassed(now: NIODeadline)
 }
 
 extension ClientObserver {
     func timePassed(now: NIODeadline) {}
-    func leaderDoubts(now: NIODeadline) -> [(doubt: LeaderDoubt, leader: BrokerAddress?)] { [] }
+    func leaderDoubts(now: NIODeadline) -> [(reason: LeaderDoubt, leader: BrokerAddress?)] { [] }
 }
 
-/// Connections and metadata, shared by everything a client does.
+/// The connections and metadata that a client's producers, consumers and admins share.
 ///
-/// All of it lives on one event loop. It works until `close`, which those call who own it from outside:
-/// `MillraceClient`, held by each `Producer`, `Consumer` and `Admin`. Objects on the loop may therefore refer
-/// to each other in circles: `close` breaks these.
+/// All state is confined to one event loop. `MillraceClient`, which each `Producer`, `Consumer` and `Admin` retains,
+/// calls `close`. That breaks the reference cycles among the objects on the loop.
 final class ClientCore: @unchecked Sendable {
-    // Sendable: `isClosed` is atomic; everything else mutable is touched on `eventLoop` only.
+    // Sendable: `isClosed` is atomic, and all other mutable state is confined to `eventLoop`.
 
     typealias RefreshHandler = (MillraceError?) -> Void
 
@@ -38,17 +37,17 @@ final class ClientCore: @unchecked Sendable {
     private let hasClosed = Atomic(false)
     private(set) var metadata = ClusterMetadata()
     private var connections: [ConnectionKey: RPCClient] = [:]
-    /// When there was last a reason to doubt the address: those are asked last.
+    /// When each address last failed or returned stale metadata.
     private var lastDoubts: [BrokerAddress: NIODeadline] = [:]
     private var wantedTopics: Set<String> = []
     private var refreshedAt: NIODeadline?
-    /// The round of asking for metadata that is under way, and those who wait for its end.
+    /// The metadata refresh in progress, and its waiters.
     private var refreshing: (round: MetadataRound, waiters: [RefreshHandler])?
-    /// Those who wait for a round that starts after they asked.
+    /// The waiters for the next refresh.
     private var nextWaiters: [RefreshHandler] = []
-    /// Those whose successors are looked for now.
+    /// The failed leaders whose replacements are being discovered.
     private var lostLeaders: Set<BrokerAddress> = []
-    /// The last round that is over.
+    /// The last completed refresh.
     private(set) var lastRound = MetadataRound()
     private var observers: [ObjectIdentifier: any ClientObserver] = [:]
     private var watch: RepeatedTask?
@@ -62,13 +61,12 @@ final class ClientCore: @unchecked Sendable {
 
     // MARK: Any thread
 
-    /// The time on the loop's clock.
     var now: NIODeadline { eventLoop.now }
 
-    /// Closed for good, or about to be.
+    /// Whether the client is closed or closing.
     var isClosed: Bool { hasClosed.load(ordering: .acquiring) }
 
-    /// Runs `body` on the loop and waits until it has.
+    /// Runs `body` on the event loop and waits for it to return.
     func run(_ body: @escaping @Sendable () -> Void) async {
         await withCheckedContinuation { waiting in
             eventLoop.execute {
@@ -78,9 +76,9 @@ final class ClientCore: @unchecked Sendable {
         }
     }
 
-    /// Runs `body` on the loop and waits for what it hands to its callback.
+    /// Runs `body` on the event loop and waits for the result that it passes to its callback.
     ///
-    /// - Throws: `CLIENT_CLOSED`, without running `body`; `cancelled` when the task is cancelled.
+    /// - Throws: `CLIENT_CLOSED` without running `body`, or `cancelled` if the task is cancelled.
     func wait<Success: Sendable>(
         whenCancelled cancelled: MillraceError = .cancelled,
         for body:
@@ -101,7 +99,7 @@ final class ClientCore: @unchecked Sendable {
         }.get()
     }
 
-    /// Ends everything that is under way, and every connection; once, from any thread.
+    /// Fails all pending operations and closes all connections, idempotently and from any thread.
     func close() {
         guard !hasClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         eventLoop.execute {
@@ -117,11 +115,9 @@ final class ClientCore: @unchecked Sendable {
 
     // MARK: Connections
 
-    /// What a connection is for.
     enum ConnectionUse: Hashable {
         case everything
-        /// The streams of groups' members, with nothing beside them that they could wait for. The broker ends such a
-        /// connection when it has heard nothing for a session.
+        /// A dedicated connection for group membership streams, which the broker closes after an idle session timeout.
         case members(session: Duration)
     }
 
@@ -130,10 +126,9 @@ final class ClientCore: @unchecked Sendable {
         var use: ConnectionUse
     }
 
-    /// The connection to an address.
+    /// Returns the connection to an address.
     ///
-    /// If there is no connection yet, a call on it tries to connect at once: the callers pause between their
-    /// attempts, so that the connection need not.
+    /// The connection's own reconnect backoff is reset, because the callers already back off between attempts.
     func connection(
         to address: BrokerAddress, for use: ConnectionUse = .everything
     ) -> RPCClient {
@@ -149,12 +144,12 @@ final class ClientCore: @unchecked Sendable {
         let connection = RPCClient(
             host: address.host, port: address.port, eventLoop: eventLoop, credentials: credentials,
             logger: configuration.logger)
-        // After `close`, calls fail on a connection that is closed too.
+        // After `close`, return a closed connection so that requests fail.
         if isClosed { connection.close() } else { connections[key] = connection }
         return connection
     }
 
-    /// Ends a connection on which the broker is silent, with all calls; the next call begins another one.
+    /// Closes an unresponsive connection and fails its requests; the next request reconnects.
     func giveUp(_ connection: RPCClient) {
         if let key = connections.first(where: { $0.value === connection })?.key {
             connections[key] = nil
@@ -162,13 +157,12 @@ final class ClientCore: @unchecked Sendable {
         connection.close()
     }
 
-    /// Lets others be asked before this broker: it failed, is silent, or may know old leaders only.
+    /// Moves a broker that failed, is unresponsive or has stale metadata to the end of `candidates`.
     func doubt(_ address: BrokerAddress) {
         lastDoubts[address] = now
     }
 
-    /// Every address worth asking: first those that there was never a reason to doubt, then the one whose
-    /// last doubt is the oldest.
+    /// Returns all known addresses: first those that were never suspect, then the least recently suspect.
     func candidates() -> [BrokerAddress] {
         let addresses = Set(metadata.brokers.values).union(configuration.bootstrap)
         return addresses.shuffled().sorted {
@@ -178,7 +172,7 @@ final class ClientCore: @unchecked Sendable {
 
     // MARK: Metadata
 
-    /// Tells `observer` what happens, until `stopObserving` or `clientClosed`.
+    /// Registers `observer` until `stopObserving` or `clientClosed`.
     func observe(_ observer: any ClientObserver) {
         if isClosed { return observer.clientClosed() }
         observers[ObjectIdentifier(observer)] = observer
@@ -201,9 +195,9 @@ final class ClientCore: @unchecked Sendable {
         keepWatch()
     }
 
-    /// Asks for newer metadata if those that are known have grown old, or may be wrong.
+    /// Refreshes the metadata if it is too old or a leader is suspect.
     ///
-    /// A leader that is paused or cut off sends nothing, not even that it has been replaced: other brokers know that.
+    /// A stalled or partitioned leader cannot report that it has been replaced, so other brokers must be queried.
     private func look() {
         let now = now
         for observer in observers.values { observer.timePassed(now: now) }
@@ -212,8 +206,9 @@ final class ClientCore: @unchecked Sendable {
         if isInDoubt || refreshedAt.map({ now - $0 > maxAge }) ?? false { refresh { _ in } }
     }
 
-    /// Whether to ask the observers for doubts this time: thousands, most of whom wait for records, are asked less often
-    /// than some hundred, unless a broker has fallen silent.
+    /// Returns whether to poll the observers for suspect leaders on this tick.
+    ///
+    /// The interval grows with the number of observers, unless a broker is unresponsive.
     private func hasTurn(now: NIODeadline) -> Bool {
         looksSinceTurn += 1
         let isBrokerSilent = connections.values.contains { connection in
@@ -226,26 +221,25 @@ final class ClientCore: @unchecked Sendable {
 
     private func isAnyLeaderInDoubt(now: NIODeadline) -> Bool {
         let doubts = observers.values.flatMap { $0.leaderDoubts(now: now) }
-        guard leaderWatch.shouldAsk(because: doubts.map { $0.doubt }.max(), now: now) else {
+        guard leaderWatch.shouldAsk(because: doubts.map { $0.reason }.max(), now: now) else {
             return false
         }
         for leader in Set(doubts.compactMap { $0.leader }) { doubt(leader) }
         return true
     }
 
-    /// Asks for metadata newer than this call, and joins those who wait for the same.
+    /// Calls `done` after a metadata refresh that starts after this call.
     func refresh(_ done: @escaping RefreshHandler) {
         eventLoop.preconditionInEventLoop()
         nextWaiters.append(done)
         if refreshing == nil { startRefresh() }
     }
 
-    // MARK: Leaders that are gone
+    // MARK: Leader discovery
 
-    /// Looks for those who take over from a leader that is gone, or refuses: again and again, soon at first.
+    /// Polls the metadata at short intervals until a failed leader has been replaced.
     ///
-    /// One search serves all partitions, however many they are. Each of them tries again by itself as well, with pauses
-    /// that grow faster.
+    /// One polling loop serves all partitions. Each partition also retries on its own, with a steeper backoff.
     func seekSuccessors(of leader: BrokerAddress?) {
         guard let leader else { return refresh { _ in } }
         let isSeeking = !lostLeaders.isEmpty
@@ -260,13 +254,13 @@ final class ClientCore: @unchecked Sendable {
                 self.lostLeaders = []
                 return
             }
-            // Each pause is a little longer: who leads next is mostly known after some ten milliseconds.
+            // Back off linearly: the new leader is usually known within tens of milliseconds.
             let pause = TimeAmount.microseconds(Int64.random(in: 1_600...2_000) * Int64(attempt))
             self.eventLoop.scheduleTask(in: pause) { self.seek(attempt: attempt + 1) }
         }
     }
 
-    /// About 300 ms in all.
+    /// The number of polls, which take about 300 ms in total.
     private static let maxAttempts = 17
 
     private func startRefresh() {
@@ -283,14 +277,14 @@ final class ClientCore: @unchecked Sendable {
         }
     }
 
-    /// Asks the brokers whose turn it is in this round; ends the refresh when there are none left.
+    /// Queries the next brokers of this round, or ends the refresh if none remain.
     private func ask(_ request: ByteBuffer, lastError: Failure?) {
         guard let round = refreshing?.round, round.isOver else { return }
         let addresses = refreshing?.round.next(of: candidates()) ?? []
         guard !addresses.isEmpty else {
             return finishRefresh(with: round.answered.isEmpty ? unreachable(lastError) : nil)
         }
-        // Short, because a paused broker must not hold up what another one knows.
+        // The timeout is short, so that a stalled broker does not delay the refresh.
         let timeout = min(configuration.requestTimeout, .seconds(1))
         for address in addresses {
             _ = connection(to: address).unary(
@@ -324,9 +318,9 @@ final class ClientCore: @unchecked Sendable {
         for observer in observers.values { observer.metadataChanged() }
     }
 
-    /// Whether `error` names a newer leader of the partition than the one known, who is known then.
+    /// Applies the leader hint in `error`, and returns whether it was newer than the known leader.
     ///
-    /// Observers are not told: thousands of partitions may get new leaders at once, and each is refused by itself.
+    /// Observers are not notified: thousands of partitions may fail over at once, and each gets its own error.
     func learnsLeader(from error: Failure, of partition: Int32, in topic: String) -> Bool {
         guard let leader = error.currentLeader else { return false }
         return metadata.learn(leader, of: partition, in: topic)
@@ -348,7 +342,7 @@ final class ClientCore: @unchecked Sendable {
     }
 
     func unreachable(_ error: Failure?) -> MillraceError {
-        // A broker that refuses this client has answered.
+        // A broker that rejects this client is reachable.
         if let error, error.status == .unauthenticated || error.code == .throttlingQuotaExceeded {
             return MillraceError(error)
         }
@@ -356,19 +350,19 @@ final class ClientCore: @unchecked Sendable {
         let reason = error.map { " (\($0.message))" } ?? ""
         return MillraceError(
             .networkException,
-            "no broker answers at \(addresses)\(reason); check that the cluster runs and that"
-                + " --bootstrap or MILLRACE_BOOTSTRAP names it")
+            "no broker is reachable at \(addresses)\(reason); check that the cluster is running and"
+                + " that --bootstrap or MILLRACE_BOOTSTRAP is correct")
     }
 
-    /// The error for a topic that no broker knows.
+    /// Returns the error for a topic that is missing from the metadata.
     static func unknownTopic(_ topic: String, _ error: String) -> MillraceError {
         guard error != ErrorCode.unknownTopicOrPartition.name else {
             return MillraceError(
                 code: .unknownTopicOrPartition,
-                message: "there is no topic '\(topic)'; create it with `millrace topic create"
+                message: "topic '\(topic)' does not exist; create it with `millrace topic create"
                     + " \(topic)`, or list topics with `millrace topic list`")
         }
         return MillraceError(
-            code: .init(rawValue: error), message: "topic '\(topic)' can't be used: \(error)")
+            code: .init(rawValue: error), message: "topic '\(topic)' is unavailable: \(error)")
     }
 }

@@ -2,9 +2,9 @@ internal import Configuration
 internal import Essentials
 internal import Synchronization
 
-/// Where a cluster is and how to get in, as a properties file says it.
+/// A client's bootstrap servers and credentials, read from a properties file.
 package struct ClientProfile: Sendable {
-    /// The names are librdkafka's, where it has them.
+    /// The property names, which follow librdkafka where possible.
     package enum Key: String, CaseIterable, Sendable {
         case bootstrap = "bootstrap.servers"
         case clientID = "client.id"
@@ -12,7 +12,7 @@ package struct ClientProfile: Sendable {
         case authorities = "ssl.ca.location"
         case certificate = "ssl.certificate.location"
         case key = "ssl.key.location"
-        /// It is not looked at, and known so that kcat can use the same file.
+        /// Ignored, but accepted so that kcat can use the same file.
         case mechanism = "sasl.mechanism"
         case user = "sasl.username"
         case password = "sasl.password"
@@ -30,7 +30,7 @@ package struct ClientProfile: Sendable {
         }) {
             guard let key = Key(rawValue: entry.key) else {
                 throw .invalidArgument(
-                    "\(path):\(entry.line): a profile has no key '\(entry.key)'; there are "
+                    "\(path):\(entry.line): unknown profile key '\(entry.key)'; valid keys are "
                         + Key.allCases.map(\.rawValue).joined(separator: ", "))
             }
             values[key] = entry.value
@@ -42,7 +42,7 @@ package struct ClientProfile: Sendable {
             bootstrap: try BrokerAddress.list(values[.bootstrap] ?? "127.0.0.1:9092"))
         configuration.clientID = values[.clientID] ?? ""
         guard [Key.user, .tokenFile, .secretFile].count(where: { values[$0] != nil }) <= 1 else {
-            throw .invalidArgument("give one of a user, a token and the cluster's secret")
+            throw .invalidArgument("specify only one of a user, a token and the cluster secret")
         }
         if try usesTLS() {
             configuration.security = try ClientSecurity(
@@ -67,8 +67,8 @@ package struct ClientProfile: Sendable {
             chosen.usesTLS || !needsTLS
         else {
             throw .invalidArgument(
-                "security.protocol has to be SSL or SASL_SSL, or PLAINTEXT without certificates, passwords "
-                    + "and tokens")
+                "security.protocol must be SSL or SASL_SSL; PLAINTEXT is allowed only without "
+                    + "certificates, passwords and tokens")
         }
         return chosen.usesTLS
     }
@@ -81,7 +81,7 @@ package struct ClientProfile: Sendable {
         guard let user = values[.user] else { return nil }
         guard let password = values[.password] else {
             throw .invalidArgument(
-                "user '\(user)' needs a password: sasl.password in the profile, or MILLRACE_PASSWORD for commands"
+                "user '\(user)' needs a password: set sasl.password in the profile, or MILLRACE_PASSWORD for commands"
             )
         }
         return .password(user: user, password)
@@ -94,18 +94,18 @@ package struct ClientProfile: Sendable {
 }
 
 extension MillraceClient.Configuration {
-    /// Reads a profile: a properties file with the addresses of brokers, certificates, and a password or a token.
+    /// Reads a profile: a properties file with bootstrap servers, certificates, and a password or a token.
     ///
-    /// - Throws: `INVALID_ARGUMENT` or `INVALID_CONFIG`, with what is wrong in it.
+    /// - Throws: `INVALID_ARGUMENT` if the profile is unreadable or invalid, or `INVALID_CONFIG` if a TLS file is.
     public init(profile path: String) throws(MillraceError) {
         self = try ClientProfile(path: path).configuration()
     }
 }
 
-/// A token that something else keeps fresh in a file, as Kubernetes does.
+/// A token in a file that another process rotates, as Kubernetes does.
 private final class TokenFile: Sendable {
     private let path: String
-    // A lock, because several clients may share a configuration.
+    // Locked, because several clients may share a configuration.
     private let last: Mutex<(token: String, readAt: MonotonicTime)>
 
     init(_ path: String) throws {

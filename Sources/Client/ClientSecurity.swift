@@ -3,34 +3,34 @@ internal import FoundationEssentials
 internal import Port
 internal import RPC
 
-/// How a client protects its connections, and who it says it is.
+/// A client's encryption and authentication settings.
 ///
 /// ```swift
 /// configuration.security = try ClientSecurity(
-///     authorities: "/etc/millrace/ca.pem", signIn: .password(user: "alice", password))
+///     caFile: "/etc/millrace/ca.pem", authentication: .password(user: "alice", password))
 /// ```
 public struct ClientSecurity: Sendable {
-    /// What a client proves with each call; without any of these it is known by its certificate, or not at all.
+    /// The credentials sent with each request; without them, the client is identified by its certificate or anonymous.
     public enum SignIn: Sendable {
         case password(user: String, String)
-        /// A bearer token; the closure is asked for the newest one with each call, and must not block.
+        /// A bearer token, supplied for each request by a closure that must not block.
         case token(@Sendable () -> String)
     }
 
-    /// No TLS, and no name.
+    /// No encryption and no authentication.
     public static let plain = ClientSecurity(CallCredentials())
 
     private(set) var credentials: CallCredentials
 
     private init(_ credentials: CallCredentials) { self.credentials = credentials }
 
-    /// TLS, by the paths of PEM files, which are read again for each new connection.
+    /// Enables TLS with the given PEM files, which are reloaded for each new connection.
     ///
-    /// A broker's certificate has to have the name or address by which the broker is reached.
+    /// A broker's certificate must contain the host name or address that the client connects to.
     /// - Parameters:
-    ///   - authorities: who has signed the brokers' certificates; `nil` for those that the system trusts.
-    ///   - certificate: the client's own, with its `key`.
-    /// - Throws: `INVALID_CONFIG` if a file can't be used.
+    ///   - caFile: The CA certificates that sign the brokers' certificates; `nil` for the system trust store.
+    ///   - certificateFile: The client certificate for mutual TLS, with `keyFile`.
+    /// - Throws: `INVALID_CONFIG` if a file is unreadable or invalid.
     public init(
         authorities: String? = nil, certificate: String? = nil, key: String? = nil,
         signIn: SignIn? = nil
@@ -41,7 +41,7 @@ public struct ClientSecurity: Sendable {
                 .client(protocol: "h2"), authorities: authorities, certificate: certificate,
                 key: key)
             credentials.tls = {
-                // Files that are just being replaced may not fit together; the earlier ones will do.
+                // During a rotation the files may not match; keep the previous ones then.
                 _ = try? context.reload()
                 return context
             }
@@ -57,6 +57,6 @@ public struct ClientSecurity: Sendable {
         }
     }
 
-    /// Lets the client act as a node of the cluster, which may do everything.
+    /// Authenticates with the cluster secret, which grants all permissions.
     mutating func actAsNode(secret: String) { credentials.authorization = { "Node " + secret } }
 }

@@ -1,36 +1,35 @@
 internal import Essentials
 internal import Protocol
 
-/// What the client knows of the cluster: brokers, and the leaders of the topics it asked for.
+/// The client's metadata cache: the brokers, and the partition leaders of the topics in use.
 struct ClusterMetadata: Sendable {
     struct Partition: Sendable, Hashable {
         /// `nil` while the partition has no leader.
         var leader: NodeID?
         var leaderEpoch: LeaderEpoch
-        /// The replicas that have all that is committed, but perhaps not yet the newest of it.
+        /// The in-sync replicas, whose high watermarks may trail the leader's.
         var isr: [NodeID] = []
     }
 
     struct Topic: Sendable, Hashable {
         var id: TopicID
-        /// The index is the partition's number.
+        /// Indexed by partition number.
         var partitions: [Partition]
     }
 
     private(set) var brokers: [NodeID: BrokerAddress] = [:]
     private(set) var racks: [NodeID: String] = [:]
     private(set) var topics: [String: Topic] = [:]
-    /// The error name the last answer gave for a topic, in place of its partitions.
+    /// The error name of each topic that failed in the last response.
     private(set) var topicErrors: [String: String] = [:]
-    /// Why this client may not see a topic, by the last answer.
+    /// The authorization error of each topic that was denied in the last response.
     private(set) var denials: [String: MillraceError] = [:]
 
-    /// Takes over an answer to a request for `requested` (nothing: brokers only).
+    /// Merges a metadata response into the cache.
     ///
-    /// Brokers learn of elections one after another, so an answer may be older than what we know: a
-    /// partition's leader epoch never steps back while the topic keeps its id. An answer from a broker that
-    /// has lost touch with the controllers may be old: it adds what is not known yet, and replaces nothing
-    /// but leaders with an older epoch.
+    /// Brokers learn of elections at different times, so a response may be older than the cache. A partition's leader
+    /// epoch never decreases while the topic keeps its id. A response from a broker that has lost contact with the
+    /// controllers only adds missing entries and replaces leaders of older epochs.
     mutating func merge(_ answer: WireMetadataResponse) {
         let isConfirmed = answer.unconfirmedMs == 0
         var live: [NodeID: BrokerAddress] = [:]
@@ -38,7 +37,7 @@ struct ClusterMetadata: Sendable {
             live[NodeID(broker.id)] = BrokerAddress(host: broker.host, port: Int(broker.port))
             racks[NodeID(broker.id)] = broker.rack.isEmpty ? nil : broker.rack
         }
-        // An answer without any broker comes from one that has not caught up with the cluster yet.
+        // An empty broker list comes from a broker that has not caught up with the metadata log yet.
         if isConfirmed {
             if !live.isEmpty { brokers = live }
         } else {
@@ -87,7 +86,7 @@ struct ClusterMetadata: Sendable {
         return partitions[Int(partition)]
     }
 
-    /// The address of the partition's leader; `nil` while it, or its address, is not known.
+    /// Returns the partition's leader, or `nil` if the leader or its address is unknown.
     func leader(of partition: Int32, in topic: String) -> (
         broker: NodeID, address: BrokerAddress, epoch: LeaderEpoch
     )? {
@@ -97,23 +96,22 @@ struct ClusterMetadata: Sendable {
         return (leader, address, state.leaderEpoch)
     }
 
-    /// Whether some partition of the topics in use is led by the broker at `address`, as far as is known.
+    /// Returns whether the broker at `address` leads any cached partition.
     func leadsAnything(_ address: BrokerAddress) -> Bool {
         guard let broker = brokers.first(where: { $0.value == address })?.key else { return false }
         return topics.values.contains { $0.partitions.contains { $0.leader == broker } }
     }
 
-    /// Takes over whom a refusal names as a partition's leader.
+    /// Applies the leader hint of an error response, and returns whether it was accepted.
     ///
-    /// Two brokers that name each other must not send anybody to and fro: only a newer epoch than the one known counts.
-    /// A broker that has yet to hear that the topic was created again names a leader of the old one, whose epoch may
-    /// be later than any that the new topic will soon have.
-    /// - Returns: whether it does.
+    /// Only a newer epoch is accepted, so that two brokers cannot redirect the client to each other forever. The topic
+    /// id must match, because a stale broker may name the leader of a deleted topic of the same name, with a higher
+    /// epoch.
     mutating func learn(_ leader: CurrentLeader, of partition: Int32, in topic: String) -> Bool {
         guard let known = self.partition(partition, of: topic), leader.epoch > known.leaderEpoch,
             leader.topic == nil || leader.topic == topics[topic]?.id
         else { return false }
-        // Who is in sync has mostly not changed, but for the old leader.
+        // The ISR is usually unchanged, except for the old leader.
         topics[topic]?.partitions[Int(partition)] = Partition(
             leader: leader.id, leaderEpoch: leader.epoch, isr: known.isr)
         brokers[leader.id] = BrokerAddress(host: leader.host, port: leader.port)

@@ -1,71 +1,68 @@
 package import Essentials
 
-/// What one node says of itself and of the cluster, whether or not a controller leads.
+/// One node's view of itself and the cluster, which is available without an active controller.
 public struct NodeReport: Sendable, Hashable {
-    /// A voter of the metadata quorum, as the node knows it.
+    /// A voter of the metadata quorum, as seen by the reporting node.
     public struct Voter: Sendable, Hashable {
         public var id: Int32
-        /// The id of its metadata log directory; `nil` when not known.
+        /// The id of the voter's metadata log directory; `nil` if unknown.
         public var directoryID: String?
         public var address: BrokerAddress
-        /// How many milliseconds ago the node last heard from it; `nil` if not since it started.
+        /// Milliseconds since the node's last contact with the voter; `nil` if there was none since the node started.
         public var heardMs: Int64?
     }
 
     public var id: Int32
     public var role: NodeDescription.Role
-    /// Where it answered.
+    /// The address at which the node responded.
     public var address: BrokerAddress
     public var clusterID: String
-    /// Its release.
+    /// The node's release version.
     public var version: String
-    /// What it is in the quorum, such as "leader", "follower" or "candidate".
+    /// The node's Raft state, such as "leader", "follower" or "candidate".
     public var quorumState: String
     public var leaderEpoch: Int32
-    /// The controller that leads, as far as this node knows.
+    /// The quorum leader, if the node knows it.
     public var leaderID: Int32?
     /// The last leader that the node knew of.
     public var lastLeaderID: Int32?
-    /// Where its metadata log ends.
+    /// The end offset of the node's metadata log.
     public var logEndOffset: Int64
-    /// The id of its own metadata log directory.
+    /// The id of the node's metadata log directory.
     public var directoryID: String
     public var voters: [Voter]
-    /// The brokers, by its copy of the metadata.
+    /// The brokers in the node's local metadata.
     public var brokers: [NodeDescription]
-    /// Exclusive end of the records that this copy is the result of.
+    /// The exclusive end offset of the records applied to the node's local metadata.
     public var metadataOffset: Int64
-    /// What its operator should repair, each in a sentence.
+    /// Human-readable descriptions of problems that need an operator.
     public var problems: [String]
     /// The same as `problems`, classified.
     package var findings: [HealthFinding] = []
 
-    /// The other voters that the node has heard from lately.
+    /// The other voters with which the node had recent contact.
     public var heardVoters: [Int32] {
         voters.filter { $0.id != id && $0.heardMs ?? .max < ClusterSurvey.recently }.map(\.id)
     }
 }
 
-/// The answers of all nodes that can be reached, for the time when no controller speaks for the cluster.
+/// The reports of all reachable nodes, for diagnosing a cluster without an active controller.
 public struct ClusterSurvey: Sendable {
-    /// When a voter was last heard from.
+    /// The most recent contact of any node with a voter.
     public struct Contact: Sendable, Hashable {
         public var milliseconds: Int64
-        /// Which node says so.
         public var witness: NodeReport
     }
 
     public internal(set) var reports: [NodeReport] = []
-    /// Why the other nodes did not answer.
+    /// The errors of the nodes that did not respond.
     public internal(set) var failures: [BrokerAddress: MillraceError] = [:]
 
-    /// In milliseconds.
-    ///
-    /// A voter that another node has heard from within this time is taken to be up, even if it does not
-    /// answer this client.
+    /// A voter that had contact with another node within this time is considered live, even if this client cannot reach
+    /// it.
     static let recently: Int64 = 1_500
 
-    /// The node with the longest metadata log: it has the newest knowledge of the cluster.
+    /// The report of the node with the longest metadata log.
     public var best: NodeReport? {
         reports.max {
             ($0.logEndOffset, $0.metadataOffset, $1.id) < (
@@ -74,13 +71,13 @@ public struct ClusterSurvey: Sendable {
         }
     }
 
-    /// The voters in force, as far as is known.
+    /// The latest known voter set.
     public var voters: [NodeReport.Voter] { best?.voters ?? [] }
 
-    /// How many voters have to be up for one of them to lead.
+    /// The number of voters needed to elect a leader.
     public var majority: Int { voters.count / 2 + 1 }
 
-    /// The voter's own answer; `nil` while it does not answer, or has lost the disk that it voted with.
+    /// Returns the voter's own report, or `nil` if it did not respond or has a different metadata directory.
     public func report(of voter: NodeReport.Voter) -> NodeReport? {
         reports.first { report in
             report.role == .controller && report.id == voter.id
@@ -88,7 +85,7 @@ public struct ClusterSurvey: Sendable {
         }
     }
 
-    /// The last time that any node heard from a voter.
+    /// Returns the most recent contact of any node with the voter.
     public func contact(with voter: Int32) -> Contact? {
         var last: Contact?
         for report in reports where report.id != voter {
@@ -102,17 +99,17 @@ public struct ClusterSurvey: Sendable {
         return last
     }
 
-    /// The voters that are up: they answer, or other nodes have heard from them lately.
+    /// The voters that responded, or had recent contact with another node.
     public var livingVoters: [NodeReport.Voter] {
         voters.filter { voter in
             if report(of: voter) != nil { return true }
-            // Contacts are known by node id, so they may be those of the controller with the new disk.
+            // Contacts are tracked by node id, so they may belong to a controller with a replaced disk.
             guard !hasOtherDirectory(voter) else { return false }
             return contact(with: voter.id).map { $0.milliseconds < Self.recently } ?? false
         }
     }
 
-    /// Whether the voter's node responds, but with another directory than the one that votes.
+    /// Returns whether the voter's node responded with a directory id that differs from the voter set.
     public func hasOtherDirectory(_ voter: NodeReport.Voter) -> Bool {
         report(of: voter) == nil && reports.contains { $0.role == .controller && $0.id == voter.id }
     }
@@ -120,13 +117,13 @@ public struct ClusterSurvey: Sendable {
     /// The highest leader epoch that any node knows of.
     public var leaderEpoch: Int32? { reports.map(\.leaderEpoch).max() }
 
-    /// The last leader that any node has known: that of the highest epoch, if they name several.
+    /// The last known leader, taken from the report with the highest epoch.
     public var lastLeader: Int32? {
         reports.filter { $0.lastLeaderID != nil }.max { $0.leaderEpoch < $1.leaderEpoch }?
             .lastLeaderID
     }
 
-    /// The cluster as `best` describes it.
+    /// The cluster according to `mostRecent`.
     public var cluster: ClusterDescription {
         let controllers = voters.map { voter in
             NodeDescription(
@@ -137,6 +134,6 @@ public struct ClusterSurvey: Sendable {
             nodes: (controllers + (best?.brokers ?? [])).sorted { $0.id < $1.id })
     }
 
-    /// Whether enough voters are up to elect a leader.
+    /// Whether a majority of the voters is live.
     public var canElect: Bool { !voters.isEmpty && livingVoters.count >= majority }
 }

@@ -1,20 +1,20 @@
-/// What a config belongs to.
+/// The resource that a config applies to.
 public enum ConfigResource: Sendable, Hashable {
     case topic(String)
     case broker(Int32)
-    /// The defaults of all brokers and topics that have no value of their own.
+    /// The cluster-wide defaults for all brokers and topics that do not override them.
     case cluster
 }
 
-/// One change of one config.
+/// An incremental change to one config (KIP-339).
 public struct ConfigAlteration: Sendable, Hashable {
     public enum Operation: Sendable, Hashable {
         case set(String)
-        /// Back to the default.
+        /// Reverts to the default.
         case delete
-        /// Of a list: adds an item that it does not have yet.
+        /// Adds an item to a list config, unless it is present.
         case append(String)
-        /// Of a list: takes an item away.
+        /// Removes an item from a list config.
         case subtract(String)
     }
 
@@ -27,7 +27,7 @@ public struct ConfigAlteration: Sendable, Hashable {
     }
 }
 
-/// A config in force.
+/// The effective value of a config.
 public struct ConfigEntry: Sendable, Hashable {
     /// Where a value comes from.
     public enum Source: String, Sendable, Hashable {
@@ -41,7 +41,7 @@ public struct ConfigEntry: Sendable, Hashable {
     public var name: String
     public var value: String
     public var source: Source
-    /// The value that would hold if this resource had none of its own.
+    /// The value that would apply without this resource's override.
     public var defaultValue: String
     public var documentation: String
 }
@@ -49,9 +49,8 @@ public struct ConfigEntry: Sendable, Hashable {
 /// A feature whose level the nodes of a cluster agree on, such as `metadata.version`.
 public struct FeatureDescription: Sendable, Hashable {
     public var name: String
-    /// The level in use; `nil` when none has been finalised.
+    /// `nil` if no level has been finalized.
     public var finalizedLevel: Int32?
-    /// The levels that every node of the cluster supports; `nil` when there are none, or some node
-    /// was not heard from.
+    /// The levels that every node supports; `nil` if there are none, or if a node's range is unknown.
     public var supportedLevels: ClosedRange<Int32>?
 }

@@ -2,14 +2,14 @@ internal import Essentials
 public import NIOCore
 internal import Records
 
-/// One record as it was read.
+/// A consumed record.
 ///
-/// Key and value are views of the batch it came in, not copies.
+/// The key and the value are slices of the fetched batch, not copies.
 public struct ConsumedRecord: Sendable, Hashable {
     public var topic: String
     public var partition: Int32
     public var offset: Int64
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     public var timestamp: Int64
     public var key: ByteBuffer?
     /// `nil` is a tombstone.
@@ -18,31 +18,31 @@ public struct ConsumedRecord: Sendable, Hashable {
     /// The epoch of the leader that wrote the record.
     public var leaderEpoch: Int32
 
-    /// What to commit once this record, and all before it, are done.
+    /// The offset to commit after processing this record and all earlier ones.
     public var commitOffset: GroupOffset {
         GroupOffset(
             topic: topic, partition: partition, offset: offset + 1, leaderEpoch: leaderEpoch)
     }
 }
 
-/// Records of one partition, in order, as one fetch brought them.
+/// Consecutive records of one partition, from one fetch.
 public struct ConsumedRecords: Sendable {
     public let topic: String
     public let partition: Int32
-    /// The first offset asked for: records of the batch around it that lie before it are left out.
+    /// The first requested offset, before which the records of the first batch are skipped.
     public var startOffset: Int64 { start.rawValue }
-    /// Where reading goes on.
+    /// The offset at which consumption continues.
     ///
-    /// Offsets between the last record and this one carry no record.
+    /// There are no records between the last record and this offset.
     public var nextOffset: Int64 { next.rawValue }
-    /// The end, exclusive, of what was committed when this was fetched.
+    /// The partition's high watermark at the time of the fetch.
     public var highWatermark: Int64 { committedEnd.rawValue }
-    /// The size of the batches, as they came.
+    /// The size of the batches as fetched.
     public var byteCount: Int { batches.readableBytes }
-    /// What could not be read; there are no records then.
+    /// The offsets that were skipped because they are out of range, in which case there are no records.
     public private(set) var gap: OffsetGap?
 
-    /// What to commit once all of these records are done.
+    /// The offset to commit after processing all of these records.
     public var commitOffset: GroupOffset {
         GroupOffset(
             topic: topic, partition: partition, offset: nextOffset,
@@ -56,7 +56,7 @@ public struct ConsumedRecords: Sendable {
     private let batches: ByteBuffer
     private let leftOut: AbortedRecords
 
-    /// - Parameter epoch: the one in which all of these were written.
+    /// - Parameter epoch: The leader epoch of all of the batches.
     init(
         topic: String, partition: Int32, start: Offset, next: Offset, highWatermark: Offset,
         epoch: LeaderEpoch, batches: ByteBuffer, leavingOut leftOut: AbortedRecords = .init()
@@ -71,7 +71,7 @@ public struct ConsumedRecords: Sendable {
         self.leftOut = leftOut
     }
 
-    /// No records, in place of those that are gone.
+    /// Creates an empty value that reports a gap.
     init(_ gap: OffsetGap) {
         self.init(
             topic: gap.topic, partition: gap.partition, start: Offset(gap.start),
@@ -80,12 +80,12 @@ public struct ConsumedRecords: Sendable {
         self.gap = gap
     }
 
-    /// Where the reader stands once all of these are done.
+    /// The position after these records.
     var end: ReadPosition { ReadPosition(offset: next, epoch: gap == nil ? epoch : nil) }
-    /// Where it stood before.
+    /// The position before these records.
     var beginning: ReadPosition { ReadPosition(offset: start, epoch: nil) }
 
-    /// The same records without those before `offset`.
+    /// Returns the records from `offset` on.
     func from(_ offset: Offset) -> ConsumedRecords {
         var rest = self
         if offset > start {
@@ -95,7 +95,7 @@ public struct ConsumedRecords: Sendable {
         return rest
     }
 
-    /// The same records without those from `offset` on.
+    /// Returns the records before `offset`.
     func upTo(_ offset: Offset) -> ConsumedRecords {
         var part = self
         part.next = min(next, offset)
@@ -104,7 +104,7 @@ public struct ConsumedRecords: Sendable {
 
     /// Calls `body` with every record, in order.
     ///
-    /// - Throws: `CORRUPT_MESSAGE` where a record can't be read, or whatever `body` throws.
+    /// - Throws: `CORRUPT_MESSAGE` if a record cannot be decoded, or the error that `body` throws.
     public func forEach(_ body: (ConsumedRecord) throws -> Void) throws {
         var reader = RecordReader(batches, checksCRC: false, leavingOut: leftOut)
         while let record = try nextRecord(&reader) {
@@ -112,9 +112,9 @@ public struct ConsumedRecords: Sendable {
         }
     }
 
-    /// All of the records.
+    /// Decodes and returns all records.
     ///
-    /// - Throws: `CORRUPT_MESSAGE` where a record can't be read.
+    /// - Throws: `CORRUPT_MESSAGE` if a record cannot be decoded.
     public func all() throws(MillraceError) -> [ConsumedRecord] {
         var reader = RecordReader(batches, checksCRC: false, leavingOut: leftOut)
         var records: [ConsumedRecord] = []
@@ -122,7 +122,7 @@ public struct ConsumedRecords: Sendable {
         return records
     }
 
-    /// The next record from `start` up to `next` that is not a control record.
+    /// Returns the next data record in `start..<next`.
     private func nextRecord(_ reader: inout RecordReader) throws(MillraceError) -> ConsumedRecord? {
         do throws(RecordError) {
             while let record = try reader.next() {
@@ -137,7 +137,7 @@ public struct ConsumedRecords: Sendable {
             return nil
         } catch {
             throw MillraceError(
-                .corruptMessage, "a record of \(topic)-\(partition) can't be read: \(error)")
+                .corruptMessage, "cannot decode a record of \(topic)-\(partition): \(error)")
         }
     }
 }

@@ -3,22 +3,23 @@ internal import NIOCore
 internal import Protocol
 
 extension Consumer {
-    /// Commits all that the reader was given, which counts as finished by that, and waits until that is durable.
+    /// Marks all returned records as processed, commits them, and waits until the commit is durable.
     ///
-    /// While `forEach` runs it commits what is done.
-    /// - Throws: `INVALID_ARGUMENT` if the consumer is not in a group; `STALE_MEMBER_EPOCH` or
-    ///   `UNKNOWN_MEMBER_ID` if partitions were lost since the last call, with records that had not been
-    ///   committed: other members read these again. The other partitions are committed all the same.
+    /// While `forEach` is running, only records whose handlers have returned are committed.
+    /// - Throws: `STALE_MEMBER_EPOCH` or `UNKNOWN_MEMBER_ID` if partitions with uncommitted records were lost since the
+    ///   last call; other members consume those records again, and the remaining partitions are still committed. Also
+    ///   `INVALID_ARGUMENT` without a group, `GROUP_AUTHORIZATION_FAILED`, `REQUEST_TIMED_OUT`, `CLIENT_CLOSED` or
+    ///   `CANCELLED`.
     public func commit() async throws(MillraceError) {
         try await commitAndWait(nil)
     }
 
-    /// Commits these offsets, and waits until they are durable: `ConsumedRecords.commitOffset` of a batch, or
-    /// `ConsumedRecord.commitOffset`, with metadata if you like.
+    /// Commits the given offsets and waits until they are durable.
     ///
-    /// Offsets are committed in the order of the calls, so a later one is never undone by an earlier one.
-    /// - Throws: `STALE_MEMBER_EPOCH` also for records that were read before their partition went to another
-    ///   member and came back.
+    /// Pass `ConsumedRecords.commitOffset` or `ConsumedRecord.commitOffset`, optionally with metadata. Commits are
+    /// applied in call order, so an earlier commit never overwrites a later one.
+    /// - Throws: `STALE_MEMBER_EPOCH` if a partition is lost, or was lost and reassigned after the records were
+    ///   consumed; `OFFSET_METADATA_TOO_LARGE`; or an error of `commit()`.
     public func commit(_ offsets: [GroupOffset]) async throws(MillraceError) {
         try await commitAndWait(offsets)
     }
@@ -40,9 +41,10 @@ extension Consumer {
         try result.get()
     }
 
-    /// Commits without waiting: all that the reader was given, or `offsets`.
+    /// Commits `offsets`, or all returned records if `nil`, without waiting.
     ///
-    /// - Parameter completion: called once on the client's event loop; must not block.
+    /// - Parameter completion: Called once on the client's event loop with the result of `commit`. Must not block.
+    /// - Throws: `INVALID_ARGUMENT` if the consumer is not in a group.
     public func enqueueCommit(
         _ offsets: [GroupOffset]? = nil,
         completion: @escaping @Sendable (Result<Void, MillraceError>) -> Void = { _ in }
@@ -51,9 +53,9 @@ extension Consumer {
         begin(offsets, membership, completion)
     }
 
-    /// Begins to commit `offsets`, or all that the reader was given.
+    /// Starts committing `offsets`, or all returned records.
     ///
-    /// What is committed by hand counts as finished, so that no automatic commit takes it back.
+    /// Manually committed records are marked as processed, so that an auto-commit cannot move the offset back.
     private func begin(
         _ offsets: [GroupOffset]?, _ membership: GroupMembership,
         _ done: @escaping OffsetCommits.Completion
@@ -66,15 +68,17 @@ extension Consumer {
             }
             let isEverything = offsets == nil
             let wanted = offsets ?? progress.finished()
-            // Before the loop hears that partitions are done: it gives them up only after the commits that have
-            // begun.
+            // Enqueue the commit before the loop learns that partitions are idle, so that it precedes their release.
             core.eventLoop.execute {
                 membership.commit(wanted, isEverything: isEverything, done: done)
             }
         }
     }
 
-    /// What the group has committed in these partitions; those without an offset are left out.
+    /// Returns the group's committed offsets, omitting partitions that have none.
+    ///
+    /// - Throws: `INVALID_ARGUMENT` without a group, `GROUP_AUTHORIZATION_FAILED`, `COORDINATOR_NOT_AVAILABLE`,
+    ///   `NETWORK_EXCEPTION`, `CLIENT_CLOSED` or `CANCELLED`.
     public func committed(
         _ partitions: [TopicPartition]
     ) async throws(MillraceError) -> [TopicPartition: GroupOffset] {
@@ -100,7 +104,7 @@ extension Consumer {
         return committed
     }
 
-    /// Commits what is finished, unless the application does that itself; also in a cancelled task.
+    /// Commits the processed records if auto-commit is enabled, even in a cancelled task.
     func commitFinished() async {
         guard let membership else { return }
         await withCheckedContinuation { waiting in
@@ -111,8 +115,8 @@ extension Consumer {
     private static var commitTimedOut: MillraceError {
         MillraceError(
             .requestTimedOut,
-            "the group's coordinator has not confirmed the offsets in time; they are still going to be"
-                + " committed if it can be reached soon",
+            "the group coordinator did not acknowledge the commit in time; the offsets will still be"
+                + " committed if it becomes reachable soon",
             isOutcomeUnknown: true)
     }
 }

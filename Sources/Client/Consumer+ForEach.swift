@@ -1,10 +1,10 @@
 internal import Essentials
 
-/// Which records are handled one after another.
+/// Determines which records `Consumer.forEach` processes sequentially.
 public enum HandlingOrder: Sendable, Hashable {
-    /// Those of one partition.
+    /// Records of the same partition.
     case partition
-    /// Those with the same key; records without a key are handled in any order.
+    /// Records with the same key, while records without a key are processed in any order.
     case key
 }
 
@@ -15,23 +15,23 @@ extension Consumer {
     }
 
     private struct Handled: Sendable {
-        /// Records that a handler began with.
+        /// The number of records that were passed to the handler.
         var begun = 0
         var done = 0
         var isPartitionGone = false
         var error: (any Error)?
     }
 
-    /// Handles every record, several at a time, until the consumer is closed or the task is cancelled.
+    /// Processes records concurrently until the consumer is closed or the task is cancelled.
     ///
-    /// In a group only finished records are committed: if a handler fails, or the process dies, all those that
-    /// were not finished are read again, and some that were finished after them. When a handler throws, no other
-    /// begins; those that run are waited for, what is done is committed, and then this throws the error. Call it
-    /// again to go on with the record that failed.
-    ///
+    /// In a group, only processed records are committed. After a failure or a crash, all unprocessed records are
+    /// consumed again, along with any later records that were already processed. If a handler throws, this method
+    /// starts no new handlers, waits for the running ones, commits, and rethrows. Call it again to resume with the
+    /// failed record.
     /// - Parameters:
-    ///   - concurrency: how many handlers may run at the same time.
-    ///   - order: which records are handled one after another.
+    ///   - concurrency: The maximum number of handlers that run at the same time.
+    ///   - order: Which records are processed sequentially.
+    /// - Throws: The first error of `handler`, `INVALID_ARGUMENT` if `concurrency` is below 1, or an error of `poll`.
     public func forEach(
         concurrency: Int = 1, by order: HandlingOrder = .partition,
         _ handler: @escaping @Sendable (ConsumedRecord) async throws -> Void
@@ -44,9 +44,9 @@ extension Consumer {
         await withTaskGroup(of: Event.self) { group in
             var running = 0
             var isReading = false
-            /// There is nothing more to read; what was read is still handled.
+            /// The input has ended, but scheduled records are still processed.
             var isAtEnd = false
-            /// Nothing more is begun.
+            /// No new handlers are started.
             var isEnding = false
             while true {
                 while !isEnding, running < concurrency, let work = schedule.next() {
@@ -57,7 +57,7 @@ extension Consumer {
                     isReading = true
                     group.addTask { .read(await self.buffer.next(for: .handlers)) }
                 }
-                // Only the reading is left then, which may wait for ever.
+                // Only the read task remains, and it could wait forever.
                 if isEnding, running == 0 { group.cancelAll() }
                 guard let event = await group.next() else { return }
                 switch event {
@@ -99,7 +99,7 @@ extension Consumer {
         if let failure, !(failure is CancellationError && Task.isCancelled) { throw failure }
     }
 
-    /// Adds what was read to the schedule; false at the end.
+    /// Adds fetched records to the schedule, and returns false at the end of the input.
     private func take(
         _ next: ConsumerBuffer.Next, _ schedule: inout HandlerSchedule
     ) throws(MillraceError) -> Bool {
@@ -119,7 +119,7 @@ extension Consumer {
         }
     }
 
-    /// Handles records of one lane, in order, for a moment: handlers that are quick are not worth a task each.
+    /// Processes records of one queue in order for up to a millisecond, so that fast handlers share a task.
     private func handle(
         _ work: HandlerSchedule.Work,
         _ handler: @Sendable (ConsumedRecord) async throws -> Void

@@ -2,7 +2,7 @@ internal import Essentials
 internal import NIOCore
 internal import Synchronization
 
-/// Records of a partition that were read, and did not fit into what was asked for.
+/// Caches the decoded records of a partition that exceeded the last poll's record limit.
 final class DecodedRest: Sendable {
     struct Rest: Sendable {
         var number: Int
@@ -10,10 +10,10 @@ final class DecodedRest: Sendable {
         var records: ArraySlice<ConsumedRecord>
     }
 
-    // A lock, because each call may run on another thread.
+    // Locked, because each poll may run on a different thread.
     private let rest = Mutex<Rest?>(nil)
 
-    /// The records of `taken`, without reading them again if they are those that were left.
+    /// Returns the records of `taken`, from the cache if possible.
     func records(of taken: ConsumerBuffer.Taken) throws(MillraceError) -> ArraySlice<ConsumedRecord>
     {
         let known = rest.withLock { rest in
@@ -36,17 +36,19 @@ final class DecodedRest: Sendable {
 }
 
 extension Consumer {
-    /// The next records, of any partitions: returns when there are `count`, or with fewer when the time is up.
+    /// Returns the next records of any partitions, once `maxRecords` are available or the timeout expires.
     ///
-    /// In a group those of one call are finished when the next call is made, or by `commit`, which the last ones
-    /// need before `close`.
-    /// - Returns: nothing if nothing came in time, and once the consumer is closed.
-    /// - Throws: what no retry helps against, such as `OFFSET_OUT_OF_RANGE`; records that came before are
-    ///   returned first.
+    /// In a group, the returned records count as processed at the next `poll` or `commit`. Commit before `close`, or
+    /// the last records are consumed again.
+    /// - Returns: An empty array if no records arrived in time or the consumer has ended.
+    /// - Throws: A fatal error, after the records that precede it have been returned: `OFFSET_OUT_OF_RANGE`,
+    ///   `UNKNOWN_TOPIC_OR_PARTITION`, `CORRUPT_MESSAGE`, an authentication or authorization error, a coordinator's
+    ///   rejection of the member such as `FENCED_INSTANCE_ID`, or `CLIENT_CLOSED`. `INVALID_ARGUMENT` if `maxRecords`
+    ///   is below 1 or another task is reading.
     public func nextRecords(
         upTo count: Int = 500, within time: Duration
     ) async throws(MillraceError) -> [ConsumedRecord] {
-        guard count > 0 else { throw .invalidArgument("ask for at least one record") }
+        guard count > 0 else { throw .invalidArgument("maxRecords must be at least 1") }
         let deadline = core.now + .init(time)
         var records: [ConsumedRecord] = []
         while records.count < count {
@@ -61,7 +63,7 @@ extension Consumer {
             do throws(MillraceError) {
                 new = try decoded.records(of: taken)
             } catch {
-                // These are not done, and what came before them is given out first.
+                // Put the undecodable records back, and return the preceding ones first.
                 buffer.withProgress { $0.cutLast(taken, at: Offset(taken.records.startOffset)) }
                 if records.isEmpty { throw error }
                 break
@@ -79,22 +81,22 @@ extension Consumer {
 
     // MARK: Positions
 
-    /// The partitions that are read now.
+    /// The currently assigned partitions.
     public var assignment: [TopicPartition] { buffer.withProgress { $0.names } }
 
-    /// The offset of the next record that the reader gets; `nil` while that is not known.
+    /// Returns the offset of the next record to be returned, or `nil` if it is not known yet.
     public func position(of partition: TopicPartition) -> Int64? {
         buffer.withProgress { $0.position(of: partition)?.rawValue }
     }
 
-    /// How many records the reader is behind, as of the last fetch; `nil` while that is not known.
+    /// Returns the consumer lag in records as of the last fetch, or `nil` if it is not known yet.
     public func lag(of partition: TopicPartition) -> Int64? {
         buffer.withProgress { $0.lag(of: partition) }
     }
 
-    /// Goes on reading a partition at `start`; nothing from before comes once this has returned.
+    /// Moves a partition's position to `start` and discards its prefetched records.
     ///
-    /// - Throws: `INVALID_ARGUMENT` if the consumer does not read the partition.
+    /// - Throws: `INVALID_ARGUMENT` if the partition is not assigned to this consumer, `CLIENT_CLOSED` or `CANCELLED`.
     public func seek(
         _ partition: TopicPartition, to start: StartPosition
     ) async throws(MillraceError) {
@@ -105,26 +107,26 @@ extension Consumer {
         }
         guard isRead else {
             throw .invalidArgument(
-                "this consumer does not read \(partition) now, so it can't go on elsewhere in it")
+                "cannot seek in \(partition): it is not assigned to this consumer")
         }
     }
 
-    /// Gives the reader nothing more of these partitions until they are resumed, and fetches nothing of them.
+    /// Stops fetching and returning records of these partitions until they are resumed.
     ///
-    /// Where a group's member is told that partitions have come, it may pause them before anything is fetched.
+    /// To pause a partition before its first fetch, call this from `ConsumerConfiguration.onRebalance`.
     public func pause(_ partitions: [TopicPartition]) { buffer.setPaused(true, partitions) }
 
     public func resume(_ partitions: [TopicPartition]) { buffer.setPaused(false, partitions) }
 
-    /// Reads other topics from now on: partitions of those that stay are not disturbed.
+    /// Replaces the subscription, without disturbing the partitions of topics that remain subscribed.
     ///
-    /// - Throws: `INVALID_ARGUMENT` if the consumer is not in a group, or without topics.
+    /// - Throws: `INVALID_ARGUMENT` if the consumer is not in a group, or the subscription is empty.
     public func subscribe(
         to topics: [String], topicPattern: String = ""
     ) throws(MillraceError) {
         guard let membership else { throw Self.noGroup }
         guard !topics.isEmpty || !topicPattern.isEmpty else {
-            throw .invalidArgument("name at least one topic, or a pattern; or close the consumer")
+            throw .invalidArgument("specify at least one topic or a pattern, or close the consumer")
         }
         core.eventLoop.execute {
             membership.subscribe(to: topics, topicPattern: topicPattern)
@@ -132,6 +134,6 @@ extension Consumer {
     }
 
     static var noGroup: MillraceError {
-        .invalidArgument("this consumer is in no group; create it with `group:`")
+        .invalidArgument("this consumer is not in a group; create it with `group:`")
     }
 }

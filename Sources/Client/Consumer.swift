@@ -1,17 +1,15 @@
 internal import Essentials
 internal import NIOCore
 
-/// Reads the committed records of topics, each partition in order: as a member of a group, or from given
-/// positions.
+/// Consumes committed records in partition order, as a group member or from manually assigned partitions.
 ///
-/// Iterate it: `for try await records in consumer { … }`, or let `forEach` work on several records at a time.
-/// Fetching runs ahead of the reader and pauses when it is too far ahead. Leaders that die or move are followed.
-/// Usable from any thread, by one reader at a time. Everything ends with `close()`, or when the consumer and its
-/// iterators are dropped.
+/// Iterate with `for try await records in consumer { … }`, call `poll`, or process records concurrently with `forEach`.
+/// The consumer prefetches up to a limit and follows leader changes. It is thread-safe, but supports one reading task
+/// at a time. It stops at `close()`, or when it and its iterators are released.
 ///
-/// In a group each record goes to one member. Records count as *finished* when the loop asks for the next ones,
-/// and only what is finished is committed; what a loop was at when it was left by an error is given to the next
-/// loop again. The member is kept in the group by the library, however long the loop takes.
+/// In a group, records count as *processed* when the loop requests the next ones, and only processed records are
+/// committed. If a loop exits with an error, the next loop receives the same records again. The library maintains the
+/// membership in the background, however long processing takes.
 public final class Consumer: AsyncSequence, Sendable {
     public typealias Element = ConsumedRecords
     public typealias Failure = MillraceError
@@ -19,25 +17,25 @@ public final class Consumer: AsyncSequence, Sendable {
     let client: MillraceClient
     let buffer: ConsumerBuffer
     let fetchers: ConsumerFetchers
-    /// `nil` for a consumer of given partitions.
+    /// `nil` with manual assignment.
     let membership: GroupMembership?
-    /// What `nextRecords` has read and not yet given out.
     let decoded = DecodedRest()
 
-    /// Reads given partitions.
+    /// Creates a consumer of manually assigned partitions.
     ///
-    /// - Parameter followsGrowth: whether to read partitions, too, that these topics get later, each from its
-    ///   first record on.
-    /// - Throws: `INVALID_ARGUMENT` without partitions, or when they or the configuration make no sense.
+    /// - Parameter includesNewPartitions: Whether to also consume partitions that are later added to these topics, from
+    ///   their first record.
+    /// - Throws: `INVALID_ARGUMENT` if the partitions are empty or invalid, or the configuration is invalid;
+    ///   `CLIENT_CLOSED`.
     public convenience init(
         client: MillraceClient, partitions: [ConsumerAssignment], followsGrowth: Bool = false,
         configuration: ConsumerConfiguration = .init()
     ) throws(MillraceError) {
         guard !partitions.isEmpty else {
-            throw .invalidArgument("name at least one partition to consume")
+            throw .invalidArgument("specify at least one partition to consume")
         }
         for offset in partitions.compactMap(\.readAtLeast) where !(0..<Int64.max).contains(offset) {
-            throw .invalidArgument("readAtLeast is the offset of a record, not \(offset)")
+            throw .invalidArgument("readAtLeast must be a valid record offset, not \(offset)")
         }
         try self.init(client, configuration, group: nil)
         core.eventLoop.execute { [fetchers] in
@@ -45,20 +43,20 @@ public final class Consumer: AsyncSequence, Sendable {
         }
     }
 
-    /// Joins a group, which shares out the partitions of these topics among its members.
+    /// Creates a consumer that joins a group and subscribes to topics.
     ///
     /// - Parameters:
-    ///   - topics: names of topics; one that does not exist yet is read as soon as it does.
-    ///   - topicPattern: a regular expression (RE2's syntax) for the whole names of more topics, also of those
-    ///     that are made later.
-    /// - Throws: `INVALID_ARGUMENT` without a group or topics, or when the configuration makes no sense.
+    ///   - topics: Topic names. A topic that does not exist yet is consumed once it is created.
+    ///   - topicPattern: An RE2 regular expression that matches the full names of more topics, including future ones.
+    /// - Throws: `INVALID_ARGUMENT` if the group or the subscription is empty, or the configuration is invalid;
+    ///   `CLIENT_CLOSED`.
     public convenience init(
         client: MillraceClient, group: String, topics: [String] = [], topicPattern: String = "",
         configuration: ConsumerConfiguration = .init()
     ) throws(MillraceError) {
-        guard !group.isEmpty else { throw .invalidArgument("a group needs a name") }
+        guard !group.isEmpty else { throw .invalidArgument("the group name must not be empty") }
         guard !topics.isEmpty || !topicPattern.isEmpty else {
-            throw .invalidArgument("name at least one topic, or a pattern, to consume")
+            throw .invalidArgument("specify at least one topic or a pattern to consume")
         }
         try self.init(client, configuration, group: (group, topics, topicPattern))
         core.eventLoop.execute { [weak self, membership] in membership?.start(for: self) }
@@ -94,17 +92,17 @@ public final class Consumer: AsyncSequence, Sendable {
 
     var core: ClientCore { client.core }
 
-    /// With `ConsumerConfiguration.stopsAtEnd`, once the iteration is over: false when no controller was
-    /// there to confirm that the partitions end where they were taken to end.
+    /// With `ConsumerConfiguration.stopsAtEnd`, whether the end offsets came from leaders in contact with a controller.
     ///
-    /// All brokers agreed on the leaders then, so that nothing should be missing.
+    /// Read it after the iteration. If it is false, all brokers still agreed on the leaders, so no records should be
+    /// missing.
     public var isEndConfirmed: Bool { buffer.isEndConfirmed }
 
-    /// Stops fetching; the iteration ends after what has been fetched.
+    /// Stops fetching and ends the iteration after the prefetched records.
     ///
-    /// In a group it ends after the records that the reader is at. Once these are finished they are committed,
-    /// and the member leaves, so that others get its partitions at once: before this returns, or, if the reader
-    /// is still at them, before its loop ends.
+    /// In a group, the iteration ends after the records being processed. Those are then committed and the member
+    /// leaves, so that its partitions are reassigned immediately. This happens before `close` returns or, if records
+    /// are still being processed, before the loop ends.
     public func close() async {
         guard let membership else {
             await core.run { [fetchers] in fetchers.stop() }
@@ -115,7 +113,7 @@ public final class Consumer: AsyncSequence, Sendable {
         if !buffer.isBusy { await leaveGroup() }
     }
 
-    /// Returns when the consumer has left its group, if it is in one.
+    /// Leaves the group, if any, and waits for completion.
     func leaveGroup() async {
         guard let membership else { return }
         await withCheckedContinuation { waiting in
@@ -130,10 +128,9 @@ public final class Consumer: AsyncSequence, Sendable {
     public struct Iterator: AsyncIteratorProtocol {
         fileprivate let loop: ConsumerLoop
 
-        /// The next records of some partition; `nil` at the end, when closed, or when cancelled.
+        /// Returns the next records of any partition, or `nil` at the end, after `close`, or on cancellation.
         ///
-        /// - Throws: what no retry helps against, such as `OFFSET_OUT_OF_RANGE`. The consumer is then
-        ///   of no more use.
+        /// - Throws: A fatal error such as `OFFSET_OUT_OF_RANGE`, which ends the consumer. `Consumer.poll` lists them.
         public mutating func next() async throws(MillraceError) -> ConsumedRecords? {
             let consumer = loop.consumer
             switch await consumer.buffer.next(for: loop.reader) {
@@ -147,6 +144,9 @@ public final class Consumer: AsyncSequence, Sendable {
             }
         }
 
+        /// Returns the next records, like `next()`.
+        ///
+        /// - Throws: A fatal error such as `OFFSET_OUT_OF_RANGE`, which ends the consumer. `Consumer.poll` lists them.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(MillraceError) -> ConsumedRecords? {
@@ -155,9 +155,9 @@ public final class Consumer: AsyncSequence, Sendable {
     }
 }
 
-/// One iteration over a consumer, which it keeps alive.
+/// One iteration over a consumer, which it retains.
 ///
-/// When it is dropped, what it was given last and did not finish is there for the next one.
+/// When it is released, its unprocessed records are returned to the buffer for the next iteration.
 final class ConsumerLoop: Sendable {
     let consumer: Consumer
     let reader: ConsumerBuffer.Reader

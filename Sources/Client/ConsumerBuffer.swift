@@ -1,7 +1,7 @@
 internal import NIOCore
 internal import Synchronization
 
-/// What has been fetched and not yet finished: filled on the client's loop, emptied by the reader.
+/// Holds the records that are fetched but not yet processed, between the client's event loop and the application.
 final class ConsumerBuffer: Sendable {
     typealias Reader = ConsumerProgress.Reader
     typealias Taken = ConsumerProgress.Taken
@@ -10,30 +10,28 @@ final class ConsumerBuffer: Sendable {
         case records(Taken)
         case ended
         case failed(MillraceError)
-        /// Nothing has come in time.
+        /// No records are available yet.
         case nothing
     }
 
-    /// Whether a handler may begin with a record.
+    /// Whether a handler may start processing a record.
     enum Permission: Sendable {
         case granted
-        /// The partition has gone.
         case gone
-        /// The task was cancelled.
         case cancelled
     }
 
     private struct State: Sendable {
         var progress: ConsumerProgress
-        /// How the sequence ends after what waits.
+        /// The result that follows the buffered records.
         var end: Next?
-        /// `continues`: it has been given something already, and asks for more.
+        /// The waiting reader, with `continues` set if it is adding to records that it has already received.
         var reader: (shot: OneShot<Next>, name: Reader, continues: Bool)?
-        /// Records are given until then: see `MemberLease`.
+        /// Records are delivered only until this time; see `MemberLease`.
         var givesUntil: NIODeadline
-        /// Handlers that wait for `givesUntil` to move on.
+        /// The handlers that are waiting for the lease to be extended.
         var held: [OneShot<Void>] = []
-        /// When the reader last asked for something, or was given something.
+        /// When the reader last requested or received records.
         var lastMove: NIODeadline
         var isEndConfirmed = true
         var lastLoopNumber = 0
@@ -41,10 +39,10 @@ final class ConsumerBuffer: Sendable {
     }
 
     private let eventLoop: any EventLoop
-    // A lock, because the reader runs on any thread; held to move one element.
+    // Locked, because the reader runs on any thread.
     private let state: Mutex<State>
 
-    /// - Parameter isInGroup: records are given only once `give(until:)` allows it.
+    /// - Parameter isInGroup: If true, no records are delivered until `setLease(until:)` is called.
     init(_ configuration: ConsumerConfiguration, isInGroup: Bool, eventLoop: any EventLoop) {
         self.eventLoop = eventLoop
         state = Mutex(
@@ -53,7 +51,7 @@ final class ConsumerBuffer: Sendable {
                 givesUntil: isInGroup ? .distantPast : .distantFuture, lastMove: eventLoop.now))
     }
 
-    /// Looks at the state, or changes it, and tells the loop if that concerns it.
+    /// Accesses the state under the lock, and notifies the event loop of relevant changes.
     private func update<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
         let (result, onNews) = state.withLock { state -> (Result, (@Sendable () -> Void)?) in
             let result = body(&state)
@@ -67,9 +65,9 @@ final class ConsumerBuffer: Sendable {
         update { body(&$0.progress) }
     }
 
-    // MARK: The loop
+    // MARK: Event loop
 
-    /// Called, from any thread, when there is room for more, or a partition that is to go is done.
+    /// Sets a callback that runs on any thread when buffer space is freed or a revoked partition becomes idle.
     func whenThereIsNews(_ body: @escaping @Sendable () -> Void) {
         update { $0.onNews = body }
     }
@@ -81,7 +79,7 @@ final class ConsumerBuffer: Sendable {
     func push(_ records: ConsumedRecords, fetcher: Int) {
         update { state in
             guard state.end == nil else { return }
-            // Where a gap ends says nothing of what is committed.
+            // A gap does not carry a real high watermark.
             if records.gap == nil {
                 state.progress.noteHighWatermark(records.committedEnd, of: fetcher)
             }
@@ -97,7 +95,7 @@ final class ConsumerBuffer: Sendable {
         }
     }
 
-    /// Gives records until `deadline`, and holds them back afterwards.
+    /// Allows records to be delivered until `deadline`.
     func give(until deadline: NIODeadline) {
         update { state in
             state.givesUntil = deadline
@@ -106,7 +104,7 @@ final class ConsumerBuffer: Sendable {
         }
     }
 
-    /// Gives nothing more of these partitions.
+    /// Stops delivering records of these partitions.
     func leave(_ names: [TopicPartition]) {
         update { state in
             for name in names { state.progress.leave(name) }
@@ -123,7 +121,7 @@ final class ConsumerBuffer: Sendable {
         }
     }
 
-    /// Ends the sequence after what waits; the first end counts.
+    /// Ends the sequence after the buffered records, unless it has already ended.
     func end(with error: MillraceError? = nil) {
         update { state in
             guard state.end == nil else { return }
@@ -133,23 +131,23 @@ final class ConsumerBuffer: Sendable {
         }
     }
 
-    /// Nothing more is fetched.
+    /// Whether fetching has ended.
     var isEnded: Bool { update { $0.end != nil } }
 
-    /// Nothing more is fetched, and nothing waits for the reader.
+    /// Whether fetching has ended and the buffer is empty.
     var isReadToTheEnd: Bool { update { $0.end != nil && !$0.progress.hasRecords } }
 
-    /// Partitions with records that the reader is at.
+    /// The partitions with records that are being processed.
     var busyPartitions: Set<TopicPartition> { update { $0.progress.busyPartitions } }
 
     var isBusy: Bool { update { $0.progress.isBusy } }
 
-    /// How long the reader has been at the same records; `nil` if it is at none.
+    /// Returns how long the reader has been processing its current records, or `nil` if it is idle.
     func timeAtRecords(now: NIODeadline) -> TimeAmount? {
         update { $0.progress.isBusy ? now - $0.lastMove : nil }
     }
 
-    // MARK: The reader
+    // MARK: Reader
 
     func newLoopNumber() -> Int {
         update { state in
@@ -158,7 +156,7 @@ final class ConsumerBuffer: Sendable {
         }
     }
 
-    /// A loop has ended for good.
+    /// Returns the unprocessed records of a finished reader to the buffer.
     func abandon(_ reader: Reader) {
         update { state in
             state.progress.abandon(reader)
@@ -166,10 +164,10 @@ final class ConsumerBuffer: Sendable {
         }
     }
 
-    /// The next records, waiting for them; ends when the task is cancelled.
+    /// Waits for the next records, or returns `ended` if the task is cancelled.
     ///
-    /// One reader at a time: a second one gets an error.
-    /// - Parameter continues: the reader is still at what it was given before.
+    /// A second concurrent reader gets an error.
+    /// - Parameter continues: If true, the previously returned records are not marked as processed.
     func next(
         for reader: Reader, continues: Bool = false, until deadline: NIODeadline? = nil
     ) async -> Next {
@@ -177,7 +175,7 @@ final class ConsumerBuffer: Sendable {
         let next = await OneShot<Next>.value(whenCancelled: .ended) { shot in
             update { state in
                 if state.reader?.shot.isOpen == true {
-                    shot.give(.failed(.invalidArgument("a consumer is read by one task at a time")))
+                    shot.give(.failed(.invalidArgument("only one task at a time may read")))
                     return
                 }
                 state.lastMove = eventLoop.now
@@ -193,30 +191,30 @@ final class ConsumerBuffer: Sendable {
         return next
     }
 
-    /// Gives the reader that waits what there is for it.
+    /// Delivers records or the end of the sequence to the waiting reader, if possible.
     private func serve(_ state: inout State) {
         guard let (shot, name, continues) = state.reader else { return }
-        // A reader that has just been cancelled takes nothing; then the records wait for the next one.
+        // A cancelled reader takes nothing, so that the records remain for the next one.
         guard shot.isOpen else { return state.reader = nil }
         if eventLoop.now < state.givesUntil, let taken = state.progress.take(for: name) {
             state.reader = nil
-            // The time that it has waited for them does not count against `maxPollInterval`.
+            // Time spent waiting for records does not count against `maxPollInterval`.
             state.lastMove = eventLoop.now
             if !shot.give(.records(taken)) { state.progress.undo(taken, for: name) }
         } else if let end = state.end, !state.progress.hasRecords {
-            // Records may wait until the coordinator has been heard of again: the end comes after them.
+            // Buffered records may be waiting for the lease to be renewed; the end comes after them.
             state.reader = nil
-            // The reader first takes what it was given; its next call gets the error.
+            // The reader returns its partial result first, and gets the error on its next call.
             if continues, case .failed = end {
                 shot.give(.nothing)
                 return
             }
-            // An error is reported once; after it the sequence has simply ended.
+            // An error is reported only once.
             if shot.give(end) { state.end = .ended }
         }
     }
 
-    /// Whether a handler may begin with a record of the partition, which then counts as busy.
+    /// Waits until a handler may process a record of the partition, and marks the partition as busy.
     func begin(_ number: Int) async -> Permission {
         while !Task.isCancelled {
             let permission = update { state -> Permission? in
@@ -240,7 +238,6 @@ final class ConsumerBuffer: Sendable {
         return .cancelled
     }
 
-    /// Lets handlers that wait look again.
     private func release(_ state: inout State) {
         let held = state.held
         state.held = []

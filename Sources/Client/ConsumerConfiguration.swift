@@ -1,25 +1,24 @@
 internal import Essentials
 
-/// Where reading a partition begins.
+/// A position in a partition.
 public enum StartPosition: Sendable, Hashable {
-    /// The oldest record there is.
+    /// The log start offset.
     case earliest
-    /// After the last committed record.
+    /// The end of the committed records.
     case latest
     case offset(Int64)
-    /// The first record with this time or a later one, in milliseconds since 1970.
+    /// The first record at or after this timestamp, in milliseconds since the Unix epoch.
     case timestamp(Int64)
 }
 
-/// A partition to be read, and where to begin.
+/// A manually assigned partition and its start position.
 public struct ConsumerAssignment: Sendable, Hashable {
     public var topic: String
     public var partition: Int32
     public var start: StartPosition
-    /// Read nothing before the record at this offset is there, and with `stopsAtEnd`, end with it.
+    /// An offset that must be committed before any record is returned, and at which `stopsAtEnd` stops.
     ///
-    /// The offset of a record that was just written makes sure that it is among those that are read, whichever replica
-    /// they come from.
+    /// Pass the offset of a record that you just produced to read your own writes from any replica.
     public var readAtLeast: Int64?
 
     public init(
@@ -33,133 +32,129 @@ public struct ConsumerAssignment: Sendable, Hashable {
     }
 }
 
-/// Where to go on without a valid offset: the group has committed none, or the records there are gone.
+/// Where to start if there is no committed offset or the offset is out of range (Kafka's `auto.offset.reset`).
 public enum OffsetReset: Sendable, Hashable {
-    /// With the oldest record there is.
+    /// The log start offset.
     case earliest
-    /// With what arrives from now on.
+    /// The end of the partition.
     case latest
-    /// With the first record that is no older than this.
+    /// The first record that is no older than this duration.
     case ago(Duration)
-    /// Nowhere: the consumer ends with `OFFSET_OUT_OF_RANGE`.
+    /// Ends the consumer with `OFFSET_OUT_OF_RANGE`.
     case fail
 }
 
-/// What happens to the partitions of a group's member.
+/// A change in a group member's assignment.
 public enum PartitionChange: Sendable, Hashable {
-    /// These have come. Nothing of them has been read yet, so `Consumer.seek` may choose where to begin.
+    /// The partitions were assigned and not yet fetched, so `Consumer.seek` can choose the start position.
     case assigned([TopicPartition])
-    /// These go to other members once the callback has returned. The records at hand are done, and may still
-    /// be committed.
+    /// The partitions are released when the callback returns, and their processed records can still be committed.
     case revoked([TopicPartition])
-    /// These were taken away, and other members may read them already: nothing can be committed any more.
+    /// The partitions may already belong to other members, so their offsets can no longer be committed.
     ///
-    /// It happens when the coordinator could not be reached for too long, or when the reader needed more than
-    /// `rebalanceTimeout` to finish what it was at.
+    /// This happens if the coordinator was unreachable for too long, or processing exceeded `rebalanceTimeout`.
     case lost([TopicPartition])
 }
 
-/// How a consumer fetches, and how it behaves in its group.
+/// The fetch and group settings of a consumer.
 public struct ConsumerConfiguration: Sendable {
-    /// Which records of transactions are read.
+    /// The isolation level for transactional records.
     public enum Isolation: Sendable, Hashable {
         case readUncommitted
-        /// Reading goes up to where the oldest open transaction begins, and leaves out aborted ones.
+        /// Reads only up to the last stable offset, and skips aborted transactions.
         case readCommitted
     }
 
     // MARK: Fetching
 
-    /// A fetch answers with about this much of one partition, but at least one batch.
+    /// The approximate maximum size of a fetch response for one partition, which always has at least one batch.
     public var fetchBytes = 1024 * 1024
-    /// How long a fetch waits for records where there are none.
+    /// How long a fetch waits if no records are available.
     ///
-    /// Records are sent as soon as they are committed, whatever this is. It only says how often the leader of a
-    /// partition where nothing happens is asked again.
+    /// Records are always returned as soon as they are committed. This only sets how often an idle partition is polled.
     public var maxWait = Duration.seconds(60)
-    /// How much may wait, fetched and not yet read, before fetching pauses: of one partition.
+    /// The amount of prefetched data per partition at which fetching pauses.
     public var prefetchBytes = 2 * 1024 * 1024
-    /// The same for all partitions together.
+    /// The total amount of prefetched data at which fetching pauses.
     public var bufferBytes = 64 * 1024 * 1024
-    /// Where the consumer is, by the names that the brokers' setting `broker.rack` uses (Kafka's `client.rack`).
+    /// The consumer's rack, matching the brokers' `broker.rack` (Kafka's `client.rack`).
     ///
-    /// It reads from replicas there, unless `replicaSelector` says otherwise. In a group it gets partitions that have
-    /// one, as far as that is fair.
+    /// The consumer fetches from replicas in this rack, unless `replicaSelector` overrides that. In a group, it is
+    /// preferably assigned partitions with a replica in this rack.
     public var rack: String?
-    /// Which replicas to read from; `nil` takes `preferred` for a consumer with a rack, and else `leader`.
+    /// Chooses the replica to fetch from; `nil` means `preferred` if `rack` is set, and `leader` otherwise.
     public var replicaSelector: (any ReplicaSelector)?
-    /// Where to go on without a valid offset.
+    /// Where to start if there is no valid offset.
     ///
-    /// If `nil`, a member of a group takes `earliest`, and a consumer of given partitions fails. A group reads what
-    /// is new in its topics from the beginning, whatever this says: nothing there is older than its subscription.
+    /// If `nil`, a group member uses `earliest` and a consumer with manual assignment uses `fail`. A group always
+    /// consumes newly created partitions from the beginning.
     public var reset: OffsetReset?
-    /// Called for each gap as soon as it is known; from any thread, and must not block.
+    /// Called as soon as skipped offsets are detected, on any thread; must not block.
     ///
-    /// The reader is told too, where the records would have come: `ConsumedRecords.gap`.
+    /// The gap is also reported in order with the records, as `ConsumedRecords.gap`.
     public var onGap: (@Sendable (OffsetGap) -> Void)?
-    /// End when every partition has been read up to where its committed records ended at the start.
+    /// Whether the consumer ends at the end offsets that the partitions had when it started.
     ///
-    /// Where a partition ends, its leader says, whichever replica is read. It is believed if a controller has confirmed it lately, or if
-    /// no controller can be reached and every broker agrees on the leader: see `Consumer.isEndConfirmed`.
+    /// End offsets always come from the leader. They are trusted if the leader had recent contact with a controller, or
+    /// if no controller is reachable and all brokers agree on the leader; see `Consumer.isEndConfirmed`.
     public var stopsAtEnd = false
-    /// With `stopsAtEnd`: how long to look for a leader that answers and can be believed, before the consumer
-    /// fails.
+    /// With `stopsAtEnd`, how long to retry finding a trustworthy leader before the consumer fails.
     public var endTimeout = Duration.seconds(60)
-    /// Whether records of transactions that are open, or were aborted, are read too.
+    /// Whether records of open and aborted transactions are returned.
     public var isolation = Isolation.readUncommitted
 
     // MARK: Groups
 
-    /// How often finished records are committed; `nil` leaves all commits to `Consumer.commit`.
+    /// How often processed records are committed; `nil` disables auto-commit.
     ///
-    /// They are also committed before partitions go to another member, and when the consumer is closed.
+    /// Auto-commit also runs before partitions are revoked, and when the consumer is closed.
     public var autoCommitInterval: Duration? = .seconds(5)
-    /// A member that the coordinator has not heard of for this long has lost its partitions.
+    /// How long a member may be out of contact with the coordinator before it loses its partitions.
     ///
-    /// The library keeps in touch whatever the reader does, and a process that dies is noticed at once: this is
-    /// for networks that fail and machines that stop.
+    /// Heartbeats are sent in the background and a process exit is detected immediately, so this only covers network
+    /// and machine failures.
     public var sessionTimeout = Duration.seconds(10)
-    /// How long the reader may take to finish what it is at when a partition is to go to another member.
+    /// How long the application may take to finish processing the records of a revoked partition.
     ///
-    /// After two thirds of it the partition is given up all the same.
+    /// After two thirds of this time, the partition is released regardless.
     public var rebalanceTimeout = Duration.seconds(300)
-    /// A reader that is at the same records for longer loses its partitions until it asks for more.
+    /// The maximum time to process the same records, after which the member leaves the group until its next read.
     ///
-    /// Without a limit a handler may take as long as it wants.
+    /// `nil` means no limit.
     public var maxPollInterval: Duration?
-    /// A name that stays when the process is started again, and that no other member has.
+    /// A unique id that survives restarts and enables static membership (Kafka's `group.instance.id`).
     ///
-    /// Then partitions stay with the member for `sessionTimeout` after it is gone, so that a quick restart moves
-    /// nothing.
+    /// The member keeps its partitions for `sessionTimeout` after it stops, so that a quick restart causes no
+    /// rebalance.
     public var instanceID: String?
-    /// How the group's partitions are shared out, if most members want the same.
+    /// The preferred assignor, of which the group uses the one that most members prefer.
     public var assignor = GroupAssignor.uniform
-    /// Called when partitions come or go, one change after another; the next one waits until it returns.
+    /// Called when partitions are assigned, revoked or lost; the next event waits until it returns.
     public var onPartitionChange: (@Sendable (Consumer, PartitionChange) async -> Void)?
 
     public init() {}
 
     func validate() throws(MillraceError) {
         guard fetchBytes > 0, fetchBytes <= 32 * 1024 * 1024 else {
-            throw .invalidArgument("fetchBytes must lie between 1 and 33554432")
+            throw .invalidArgument("fetchBytes must be between 1 and 33554432")
         }
-        guard endTimeout > .zero else { throw .invalidArgument("endTimeout must be above 0") }
+        guard endTimeout > .zero else { throw .invalidArgument("endTimeout must be positive") }
         guard prefetchBytes > 0, bufferBytes > 0, maxWait >= .zero else {
-            throw .invalidArgument("prefetchBytes and bufferBytes must be above 0")
+            throw .invalidArgument("prefetchBytes and bufferBytes must be positive")
         }
         guard sessionTimeout > .zero, rebalanceTimeout > .zero else {
-            throw .invalidArgument("sessionTimeout and rebalanceTimeout must be above 0")
+            throw .invalidArgument("sessionTimeout and rebalanceTimeout must be positive")
         }
         guard autoCommitInterval ?? .seconds(1) > .zero, maxPollInterval ?? .seconds(1) > .zero
         else {
             throw .invalidArgument(
-                "autoCommitInterval and maxPollInterval must be above 0; nil turns them off")
+                "autoCommitInterval and maxPollInterval must be positive, or nil to disable them")
         }
     }
 }
 
 extension OffsetReset {
-    /// Where to begin now; `nil` if that is an error.
+    /// The position to reset to; `nil` for `fail`.
     var start: StartPosition? {
         switch self {
         case .earliest: .earliest

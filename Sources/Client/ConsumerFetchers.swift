@@ -1,26 +1,26 @@
 internal import Essentials
 internal import NIOCore
 
-/// A consumer's fetchers, one a partition, on the client's loop.
+/// Manages a consumer's fetchers, one per partition, on the client's event loop.
 ///
-/// The client and its own calls keep it alive until `stop`, which the consumer, its membership or the client calls.
+/// The client and pending requests retain it until the consumer, its membership or the client calls `stop`.
 final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
-    // Sendable: everything mutable is touched on the client's event loop only.
+    // Sendable: all mutable state is confined to the client's event loop.
 
     private let core: ClientCore
     private let buffer: ConsumerBuffer
     private let configuration: ConsumerConfiguration
     private let isInGroup: Bool
-    /// Those that have not ended.
+    /// The running fetchers, by id.
     private var fetchers: [Int: PartitionFetcher] = [:]
     private var numbers: [TopicPartition: Int] = [:]
     private var lastNumber = 0
     private var isStopped = false
-    /// How many partitions each topic had whose new ones are read, too.
+    /// The known partition count of each topic whose new partitions are consumed automatically.
     private var grownTo: [String: Int] = [:]
-    /// Called when a partition can't be read for good, and the consumer has ended with that error.
+    /// Called after a fatal fetch error has ended the consumer.
     var onFailure: (() -> Void)?
-    /// Called when a partition that is to go may be done, also after `stop`: the reader may still be at records.
+    /// Called when a revoked partition may have become idle, even after `stop`.
     var onNews: (() -> Void)?
 
     init(
@@ -37,11 +37,9 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
         }
     }
 
-    /// Starts fetching.
-    ///
-    /// On the loop, once.
+    /// Starts fetching; must be called once, on the event loop.
     func start(_ assignments: [ConsumerAssignment] = [], followingGrowth: Bool = false) {
-        // The consumer may have been dropped since.
+        // The consumer may have been released in the meantime.
         guard !isStopped else { return }
         if followingGrowth {
             for assignment in assignments {
@@ -53,7 +51,7 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
         core.observe(self)
     }
 
-    /// Stops fetching; more than once does no harm.
+    /// Stops fetching, idempotently.
     func stop() {
         isStopped = true
         core.stopObserving(self)
@@ -65,9 +63,9 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
 
     // MARK: Partitions
 
-    /// Begins partitions, or reads those that it has from somewhere else.
+    /// Starts a fetcher for each partition, replacing any existing one.
     ///
-    /// - Parameter epoch: the leader epoch of the record before the start, if known.
+    /// `epoch` is the leader epoch of the record before the start position, if known.
     func begin(_ partitions: [(assignment: ConsumerAssignment, epoch: LeaderEpoch?)]) {
         var added: [PartitionFetcher] = []
         for (assignment, epoch) in partitions {
@@ -88,7 +86,7 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
         for fetcher in added { fetcher.start() }
     }
 
-    /// Reads nothing more of these partitions; what the reader is at may be finished.
+    /// Stops fetching these partitions, while records in progress can still be finished.
     func leave(_ names: [TopicPartition]) {
         buffer.leave(names)
         for name in names {
@@ -96,21 +94,20 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
         }
     }
 
-    /// Forgets these partitions.
     func remove(_ names: [TopicPartition]) {
         leave(names)
         buffer.remove(names)
         for name in names { numbers[name] = nil }
     }
 
-    /// Goes on reading at `start`; false if the partition is not read here.
+    /// Restarts a partition at `start`, or returns false if it is not assigned.
     func seek(_ name: TopicPartition, to start: StartPosition) -> Bool {
         guard numbers[name] != nil, !isStopped else { return false }
         begin([(ConsumerAssignment(name, start: start), nil)])
         return true
     }
 
-    // MARK: What the client tells
+    // MARK: ClientObserver
 
     func metadataChanged() {
         readNewPartitions()
@@ -139,15 +136,15 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
         for fetcher in fetchers.values { fetcher.timePassed(now: now) }
     }
 
-    func leaderDoubts(now: NIODeadline) -> [(doubt: LeaderDoubt, leader: BrokerAddress?)] {
+    func leaderDoubts(now: NIODeadline) -> [(reason: LeaderDoubt, leader: BrokerAddress?)] {
         fetchers.values.compactMap { fetcher in
             fetcher.leaderDoubt(now: now).map { ($0, fetcher.leader?.address) }
         }
     }
 
-    // MARK: The reader and the fetchers
+    // MARK: Progress
 
-    /// The reader has made room, or finished something.
+    /// Resumes the fetchers that were waiting for buffer space.
     private func resume() {
         for number in buffer.withProgress({ $0.takeThoseWithRoom() }) {
             fetchers[number]?.resume()
@@ -163,7 +160,7 @@ final class ConsumerFetchers: ClientObserver, @unchecked Sendable {
             buffer.end(with: error)
             onFailure?()
         } else if fetchers.isEmpty {
-            // A member leaves its group, and stops this, only once the reader has finished what waits.
+            // A group member is stopped by its membership, after the buffered records are processed.
             if !isInGroup { stop() }
             buffer.end()
         }

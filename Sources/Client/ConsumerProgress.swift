@@ -2,24 +2,24 @@ internal import DequeModule
 internal import Essentials
 internal import NIOCore
 
-/// Where a reader stands in a partition: the next offset, and the leader epoch of the record before it.
+/// A position in a partition: the next offset, and the leader epoch of the preceding record.
 struct ReadPosition: Hashable, Sendable {
     var offset: Offset
     var epoch: LeaderEpoch?
 }
 
-/// What a consumer has fetched, given to its reader and seen finished, by partition.
+/// Tracks the fetched, delivered and processed records of each partition.
 ///
-/// Partitions take turns. Each goes by the number of its fetcher: one that comes back, or is read from another
-/// offset, gets a new number, so that work on what was read before counts for nothing.
+/// Partitions are served round-robin. Each is keyed by its fetcher id, which changes on a seek or a reassignment, so
+/// that the results of earlier work are ignored.
 struct ConsumerProgress: Sendable {
-    /// Who asks for records.
+    /// The API through which the application reads.
     enum Reader: Hashable, Sendable {
-        /// A loop over the consumer, by a number of its own.
+        /// A `for await` loop, with a unique id.
         case loop(Int)
-        /// `Consumer.nextRecords`.
+        /// `Consumer.poll`.
         case calls
-        /// `Consumer.forEach`, which says itself how far it is done.
+        /// `Consumer.forEach`, which reports its own progress.
         case handlers
     }
 
@@ -31,24 +31,24 @@ struct ConsumerProgress: Sendable {
     private struct Partition: Sendable {
         let name: TopicPartition
         var waiting: Deque<ConsumedRecords> = []
-        /// Of `waiting`, and of what handlers have taken and not finished.
+        /// The size of `waiting`, plus the records that handlers have taken but not finished.
         var bytes = 0
-        /// What the reader gets next begins here; `nil` until the start is known.
+        /// The position of the next record to deliver; `nil` until the start is known.
         var given: ReadPosition?
-        /// The lowest offset that was read since the partition came; `nil` until the start is known.
+        /// The lowest offset consumed since the partition was assigned; `nil` until the start is known.
         var start: Offset?
-        /// The reader has finished all before this.
+        /// The reader has processed all records before this position.
         var finished: ReadPosition?
-        /// The application has said that all before this is done.
+        /// The position that the application has committed explicitly.
         var declared: ReadPosition?
         var highWatermark: Offset?
-        /// Batches that a loop is at, or records that handlers are at.
+        /// The number of batches, or for handlers records, that are being processed.
         var underWay = 0
-        /// Nothing more is given.
+        /// Whether delivery has stopped.
         var isLeaving = false
         var hasTurn = false
 
-        /// All before this is done.
+        /// The later of `finished` and `markedProcessed`.
         var done: ReadPosition? {
             guard let declared, let finished, declared.offset > finished.offset else {
                 return finished
@@ -57,22 +57,22 @@ struct ConsumerProgress: Sendable {
         }
     }
 
-    /// Whether records count as finished only when the reader asks for more, as in a group.
+    /// Whether records count as processed only at the reader's next request, as in a group.
     let awaitsReader: Bool
     private let prefetchBytes: Int
     private let bufferBytes: Int
 
     private var partitions: [Int: Partition] = [:]
     private var numbers: [TopicPartition: Int] = [:]
-    /// Those of which the reader wants nothing for now; a partition may be among them before it is read.
+    /// The paused partitions, which may not have a fetcher yet.
     private var paused: Set<TopicPartition> = []
     private var turns: Deque<Int> = []
     private var bytes = 0
-    /// What `holder` has been given and may still be at.
+    /// The records that were delivered to `currentReader` and may still be in progress.
     private var atHand: [Taken] = []
     private var holder: Reader?
     private var waitingForRoom: Set<Int> = []
-    /// Something has changed that the loop waits for.
+    /// Whether the event loop needs to be notified.
     private var hasNews = false
 
     init(_ configuration: ConsumerConfiguration, awaitsReader: Bool) {
@@ -83,7 +83,7 @@ struct ConsumerProgress: Sendable {
 
     // MARK: Partitions
 
-    /// Begins a partition, in place of what was read of it before.
+    /// Adds a partition, replacing its previous state.
     mutating func add(_ number: Int, _ name: TopicPartition) {
         var partition = Partition(name: name)
         if let old = numbers[name] {
@@ -94,14 +94,14 @@ struct ConsumerProgress: Sendable {
         partitions[number] = partition
     }
 
-    /// Reading begins at `position`.
+    /// Sets the partition's start position.
     mutating func started(_ number: Int, at position: ReadPosition) {
         partitions[number]?.given = position
         partitions[number]?.finished = position
         noteStart(number, position.offset)
     }
 
-    /// The partition has lost its end, with records that were read; reading goes on at `offset`.
+    /// Rewinds to `offset` after the log was truncated below the consumer's position.
     mutating func wentBack(_ number: Int, to offset: Offset) {
         partitions[number]?.declared = nil
         noteStart(number, offset)
@@ -112,12 +112,12 @@ struct ConsumerProgress: Sendable {
         partitions[number]?.start = start
     }
 
-    /// The lowest offset that was read since the partition came.
+    /// Returns the lowest offset consumed since the partition was assigned.
     func start(of name: TopicPartition) -> Offset? {
         numbers[name].flatMap { partitions[$0]?.start }
     }
 
-    /// Gives nothing more of a partition; what the reader is at may still be finished.
+    /// Stops delivering a partition, while records in progress can still be finished.
     mutating func leave(_ name: TopicPartition) {
         guard let number = numbers[name], let partition = partitions[number] else { return }
         let dropped = partition.waiting.reduce(0) { $0 + $1.byteCount }
@@ -126,7 +126,7 @@ struct ConsumerProgress: Sendable {
         free(dropped, of: number)
     }
 
-    /// Forgets a partition: what the reader is at counts for nothing any more.
+    /// Removes a partition and ignores the outcome of its records in progress.
     mutating func remove(_ name: TopicPartition) {
         if let number = numbers.removeValue(forKey: name) { remove(number) }
         paused.remove(name)
@@ -139,13 +139,13 @@ struct ConsumerProgress: Sendable {
         if partition.underWay == 0 {
             partitions[number] = nil
         } else {
-            // Kept for as long as the reader is at it, so that the partition counts as busy.
+            // Keep the entry until processing ends, so that the partition counts as busy.
             partitions[number]?.isLeaving = true
             partitions[number]?.waiting = []
         }
     }
 
-    /// Partitions with records that the reader is at.
+    /// The partitions with records that are being processed.
     var busyPartitions: Set<TopicPartition> {
         Set(partitions.values.lazy.filter { $0.underWay > 0 }.map(\.name))
     }
@@ -169,18 +169,18 @@ struct ConsumerProgress: Sendable {
         guard let number = numbers[name], let partition = partitions[number],
             let given = partition.given, let end = partition.highWatermark
         else { return nil }
-        // Both may come from a caller or a broker that is wrong.
+        // Clamp both offsets, because they come from the caller or a broker.
         return max(0, max(end, 0) - max(given.offset, 0))
     }
 
     var names: [TopicPartition] { numbers.keys.sorted() }
 
-    /// Where each partition is done, or those of `names`.
+    /// Returns the processed positions of `names`, or of all partitions.
     func finished(of names: [TopicPartition]? = nil) -> [GroupOffset] {
         offsets(of: names ?? self.names) { $0.done }
     }
 
-    /// Up to where the reader was given records, in those of `names` of which it was given any.
+    /// Returns the delivered positions of those partitions in `names` that have delivered records.
     func given(of names: [TopicPartition]) -> [GroupOffset] {
         offsets(of: names) { partition in
             guard let start = partition.start, let given = partition.given, given.offset > start
@@ -202,7 +202,7 @@ struct ConsumerProgress: Sendable {
         }
     }
 
-    // MARK: The fetchers
+    // MARK: Fetchers
 
     mutating func add(_ records: ConsumedRecords, of number: Int) {
         guard partitions[number]?.isLeaving == false else { return }
@@ -216,9 +216,7 @@ struct ConsumerProgress: Sendable {
         partitions[number]?.highWatermark = offset
     }
 
-    /// Whether a fetcher may fetch more; if not, it is named by `takeThoseWithRoom` later.
-    ///
-    /// Nothing is fetched of a partition that is paused.
+    /// Returns whether a fetcher may fetch, and otherwise registers it for `takeWaitingFetchers`.
     mutating func hasRoom(_ number: Int) -> Bool {
         guard let partition = partitions[number] else { return false }
         let hasRoom =
@@ -228,7 +226,7 @@ struct ConsumerProgress: Sendable {
         return hasRoom
     }
 
-    /// The fetchers that waited for room; there may be some now.
+    /// Removes and returns the fetchers that were waiting for buffer space.
     mutating func takeThoseWithRoom() -> [Int] {
         let numbers = waitingForRoom.sorted()
         waitingForRoom = []
@@ -242,29 +240,28 @@ struct ConsumerProgress: Sendable {
         if count > 0, !waitingForRoom.isEmpty { hasNews = true }
     }
 
-    /// Whether the loop should look again at fetchers and partitions; true once for each change.
+    /// Returns and clears `hasChanges`.
     mutating func takeNews() -> Bool {
         let hadNews = hasNews
         hasNews = false
         return hadNews
     }
 
-    // MARK: The reader
+    // MARK: Reader
 
-    /// `reader` asks for more, so it has finished what it had been given.
+    /// Marks the outstanding records as processed, because `reader` is requesting more.
     ///
-    /// What a loop was given that ended before it asked again is given once more.
+    /// Records that an earlier loop left unfinished are requeued instead.
     mutating func settle(for reader: Reader) {
         if holder == reader || holder == .calls { finishAtHand() } else { giveBackAtHand() }
         holder = reader
     }
 
-    /// A loop has ended for good.
+    /// Requeues the outstanding records of a reader that has ended.
     mutating func abandon(_ reader: Reader) {
         if holder == reader { giveBackAtHand() }
     }
 
-    /// All that the reader has been given is done.
     mutating func finishAtHand() {
         let taken = atHand
         atHand = []
@@ -282,8 +279,7 @@ struct ConsumerProgress: Sendable {
         }
     }
 
-    /// The application says that it is done up to there: in the middle of a batch, or in one that a loop has
-    /// given back.
+    /// Marks records as processed up to an explicit commit, which may be inside a batch or a requeued one.
     mutating func finish(upTo offset: GroupOffset) {
         guard let number = numbers[offset.topicPartition], let done = partitions[number]?.done,
             done.offset.rawValue < offset.offset
@@ -295,7 +291,7 @@ struct ConsumerProgress: Sendable {
         }
     }
 
-    /// The next records of the partition whose turn it is.
+    /// Takes the next records of the next ready partition.
     mutating func take(for reader: Reader) -> Taken? {
         while let number = turns.popFirst() {
             partitions[number]?.hasTurn = false
@@ -317,7 +313,7 @@ struct ConsumerProgress: Sendable {
         return nil
     }
 
-    /// The reader was cancelled before it got what was taken for it.
+    /// Requeues records that were taken for a reader that has been cancelled.
     mutating func undo(_ taken: Taken, for reader: Reader) {
         if reader != .handlers, awaitsReader {
             atHand.removeLast()
@@ -326,15 +322,15 @@ struct ConsumerProgress: Sendable {
         giveBack(taken.records, of: taken.number, isCounted: reader == .handlers)
     }
 
-    /// The reader takes only the records before `offset` of the last that it was given.
+    /// Requeues the part of the last delivery from `offset` on.
     mutating func cutLast(_ taken: Taken, at offset: Offset) {
         if let last = atHand.indices.last { atHand[last].records = taken.records.upTo(offset) }
         giveBack(taken.records.from(offset), of: taken.number)
     }
 
-    /// Puts records back, to be given before all others of their partition.
+    /// Puts records back at the front of their partition's queue.
     ///
-    /// - Parameter isCounted: their bytes were never taken off the partition's.
+    /// - Parameter isCounted: Whether their size is still included in the partition's `bytes`.
     mutating func giveBack(_ records: ConsumedRecords, of number: Int, isCounted: Bool = false) {
         guard partitions[number]?.isLeaving == false else {
             if isCounted { free(records.byteCount, of: number) }
@@ -349,17 +345,15 @@ struct ConsumerProgress: Sendable {
         giveTurn(number)
     }
 
-    /// Whether records of the partition may still be given.
     func isGiven(_ number: Int) -> Bool { partitions[number]?.isLeaving == false }
 
-    /// A handler begins with a record.
     mutating func begin(_ number: Int) { partitions[number]?.underWay += 1 }
 
-    /// The reader is not at `count` batches or records any more.
+    /// Ends the processing of `count` batches or records.
     ///
     /// - Parameters:
-    ///   - position: how far the partition is done, if that has changed.
-    ///   - bytes: what handlers need not keep any more.
+    ///   - position: The partition's new processed position, if it has changed.
+    ///   - bytes: The size of the batches that handlers have released.
     mutating func finish(_ number: Int, at position: ReadPosition?, count: Int, bytes: Int = 0) {
         guard let partition = partitions[number] else { return }
         let underWay = partition.underWay - count
@@ -374,7 +368,7 @@ struct ConsumerProgress: Sendable {
         if numbers[partition.name] != number { partitions[number] = nil }
     }
 
-    // MARK: Turns
+    // MARK: Ready queue
 
     private mutating func giveTurn(_ number: Int) {
         guard partitions[number]?.hasTurn == false, isReadable(number) else { return }
@@ -382,7 +376,7 @@ struct ConsumerProgress: Sendable {
         turns.append(number)
     }
 
-    /// Whether records wait that may be given to the reader.
+    /// Whether any records can be delivered.
     var hasRecords: Bool { turns.contains { isReadable($0) } }
 
     private func isReadable(_ number: Int) -> Bool {

@@ -4,26 +4,25 @@ internal import Protocol
 internal import RPC
 internal import SwiftProtobuf
 
-/// What a member is told of its coordinator, on the client's loop.
+/// Receives the events of a `CoordinatorConnection` on the client's event loop.
 protocol CoordinatorLinkDelegate: AnyObject {
-    /// What to join with now.
     func joinRequest() -> WireJoinGroupRequest
     func received(_ event: WireGroupEvent)
-    /// Records may be given to the reader until then.
+    /// Called with the time until which records may be delivered.
     func mayGive(until deadline: NIODeadline)
-    /// The member is not in the group any more, or has to take that for granted: it joins anew.
+    /// Called when the member was removed from the group, or must assume so, before it rejoins.
     func expelled(_ error: MillraceError)
-    /// No retry helps.
+    /// Called on a fatal error.
     func failed(_ error: MillraceError)
 }
 
-/// What an answer of a group's coordinator means for a member.
+/// Classifies the errors of a group coordinator.
 enum CoordinatorFault {
-    /// Another broker coordinates the group, or will soon.
+    /// The coordinator has moved, or is about to.
     case elsewhere
-    /// The member has lost what it had.
+    /// The member has lost its partitions.
     case expelled
-    /// The same call will succeed in a moment.
+    /// The request can be retried unchanged.
     case passing
     case permanent
 
@@ -45,14 +44,14 @@ enum CoordinatorFault {
     }
 }
 
-/// A member's way to the coordinator of its group: a stream that keeps it in the group, whatever its reader does.
+/// A member's stream to its group coordinator, which maintains the membership independently of the application.
 ///
-/// The members of a client share a connection to each coordinator, with nothing else on it that they could wait for.
+/// All members of a client share one dedicated connection per coordinator, so that no other traffic delays them.
 ///
-/// It is *finding* the coordinator, *joining*, *joined*, or *pausing* before it begins again; *closed* before
-/// `open` and after `close`. Whenever it is not joined, the member reads on for as long as its lease lasts.
+/// The phases are *discovering* the coordinator, *joining*, *joined*, and *backing off* before a retry; it is *closed*
+/// before `open` and after `close`. While it is not joined, the member keeps consuming until its lease expires.
 final class CoordinatorLink: @unchecked Sendable {
-    // Sendable: everything mutable is touched on the client's event loop only.
+    // Sendable: all mutable state is confined to the client's event loop.
 
     private struct Connection {
         let client: RPCClient
@@ -75,13 +74,12 @@ final class CoordinatorLink: @unchecked Sendable {
     weak var delegate: (any CoordinatorLinkDelegate)?
     private var lease: MemberLease
     private var phase = Phase.closed
-    /// Rises with every connection, so that what an earlier one brings is told apart.
+    /// Incremented with each phase, so that callbacks of earlier phases are ignored.
     private var phaseNumber = 0
     private var failures = 0
-    /// The member's calls beside its stream; they end with it.
+    /// The pending unary requests, which are cancelled together with the stream.
     private var calls: [UInt64: CallToken] = [:]
     private var callCount: UInt64 = 0
-    /// Between `open` and `close`.
     private var isOpen = false
     private var nextLook = NIODeadline.uptimeNanoseconds(0)
 
@@ -93,10 +91,9 @@ final class CoordinatorLink: @unchecked Sendable {
         lease = MemberLease(session: sessionTimeout)
     }
 
-    /// How often the coordinator and this client make sure that the other one is there.
     private var pace: Duration { lease.session / 5 }
 
-    /// Joins the group, and stays in it until `close`.
+    /// Joins the group and keeps rejoining until `close`.
     func open() {
         guard case .closed = phase else { return }
         isOpen = true
@@ -104,7 +101,7 @@ final class CoordinatorLink: @unchecked Sendable {
         find()
     }
 
-    /// Ends the stream, which tells the coordinator that the member is gone.
+    /// Closes the stream, which signals to the coordinator that the member has left.
     func close() {
         lease.end()
         tellLease()
@@ -114,7 +111,7 @@ final class CoordinatorLink: @unchecked Sendable {
 
     var isJoined: Bool { if case .joined = phase { true } else { false } }
 
-    /// The coordinator has certainly heard of the member since.
+    /// A lower bound for the time of the coordinator's last contact with the member.
     var lastContact: NIODeadline {
         switch phase {
         case .joining(let connection), .joined(let connection): connection.lastContact
@@ -122,7 +119,7 @@ final class CoordinatorLink: @unchecked Sendable {
         }
     }
 
-    /// Calls the coordinator on the member's connection; false, without a call, while there is none.
+    /// Sends a request on the member's connection, or returns false if the member is not joined.
     func call<Answer: Message & Sendable>(
         _ method: String, _ request: some Message, timeout: Duration,
         _ answered: @escaping @Sendable (Result<Answer, Failure>) -> Void
@@ -131,9 +128,9 @@ final class CoordinatorLink: @unchecked Sendable {
         return call(connection, method, request, timeout: timeout, answered)
     }
 
-    /// Tells the coordinator that the member goes, if there is a connection, and calls `done` when it knows.
+    /// Sends Leave if there is a connection, and calls `done` on completion.
     ///
-    /// What the member's stream still brings is ignored.
+    /// Further events on the stream are ignored.
     func leave(_ memberID: String, done: @escaping @Sendable () -> Void) {
         let connection: Connection
         switch phase {
@@ -177,7 +174,7 @@ final class CoordinatorLink: @unchecked Sendable {
 
     // MARK: Phases
 
-    /// Gives up what the present phase waits for, and the member's stream and calls if there are any.
+    /// Cancels the current phase's timer, stream and requests.
     private func endPhase() {
         let last = phase
         phase = .closed
@@ -231,9 +228,7 @@ final class CoordinatorLink: @unchecked Sendable {
         join(by: client)
     }
 
-    /// Joins again by the same connection, which gives the member a new epoch.
-    ///
-    /// By that the coordinator knows calls from before that reach it late, and refuses them.
+    /// Rejoins on the same connection to get a new member epoch, which fences delayed requests of the old epoch.
     func renewEpoch() {
         if case .joined(let connection) = phase { join(by: connection.client) }
     }
@@ -267,7 +262,7 @@ final class CoordinatorLink: @unchecked Sendable {
         }
         do throws(Failure) {
             delegate?.received(try bytes.decoding(WireGroupEvent.self))
-            // The lease is told after the event, which may have taken away partitions whose records wait.
+            // Publish the lease after the event, which may have revoked partitions with buffered records.
             tellLease()
         } catch {
             ended(error)
@@ -277,14 +272,14 @@ final class CoordinatorLink: @unchecked Sendable {
     private func ended(_ error: Failure?) {
         let error =
             error
-            ?? Failure(.notCoordinator, "the coordinator of group '\(group)' has ended a stream")
-        // Without a word from the coordinator it may have seen the same, and have given everything away.
+            ?? Failure(.notCoordinator, "the coordinator of group '\(group)' closed the stream")
+        // The coordinator may have seen the same disconnect and reassigned the partitions.
         if error.isConnectionFailure { lease.hold() }
         tellLease()
         trouble(error)
     }
 
-    /// A call that was made for the member has failed, and is going to be made again if that can help.
+    /// Handles the failure of a member's unary request, which the caller retries if appropriate.
     func callFailed(_ error: Failure) {
         switch CoordinatorFault(error) {
         case .expelled, .permanent:
@@ -292,7 +287,7 @@ final class CoordinatorLink: @unchecked Sendable {
         case .elsewhere where !error.isConnectionFailure:
             leaveConnection()
         case .elsewhere, .passing:
-            // If the connection is lost, the member's stream ends too.
+            // A lost connection also ends the stream, which is handled there.
             break
         }
     }
@@ -310,7 +305,7 @@ final class CoordinatorLink: @unchecked Sendable {
         }
     }
 
-    /// The member has nothing any more, and joins anew.
+    /// Drops all partitions and rejoins as a new member.
     func rejoin(because error: MillraceError) {
         lease.end()
         tellLease()
@@ -327,35 +322,35 @@ final class CoordinatorLink: @unchecked Sendable {
 
     private func pause() {
         endPhase()
-        // What the delegate was told may have made it close.
+        // The delegate may have called `close`.
         guard isOpen else { return }
         failures += 1
         let number = phaseNumber
         phase = .pausing(
             core.eventLoop.scheduleTask(in: .init(Self.backoff.pause(after: failures))) {
-                // The loop runs a timer that was cancelled by another one of the same moment.
+                // The loop still runs a timer that was cancelled by another timer with the same deadline.
                 guard self.phaseNumber == number else { return }
-                // The phase drops this timer, because cancelling one that has fired makes the loop search all timers.
+                // Drop the timer first, because cancelling a fired timer makes the loop search all timers.
                 self.phase = .closed
                 self.find()
             })
     }
 
-    // MARK: The lease
+    // MARK: Lease
 
-    /// Sees to the lease; called again and again.
+    /// Renews or expires the lease.
     ///
-    /// There may be thousands of members on one loop, so none has a timer for this.
+    /// The client's shared tick calls this, because a loop may have thousands of members.
     func look(now: NIODeadline) {
         guard isOpen, now >= nextLook else { return }
         nextLook = now + .init(pace)
-        // Once it is over it stays over: the coordinator may have given the partitions away since.
+        // M7: an expired lease is never renewed, because the partitions may have been reassigned.
         if lease.isOver(now: now) {
             return rejoin(
                 because: MillraceError(
                     .requestTimedOut,
-                    "the coordinator of group '\(group)' could not be reached for a session timeout"
-                        + " (\(lease.session)); the partitions are lost, and the member joins again"
+                    "the coordinator of group '\(group)' was unreachable for the session timeout"
+                        + " (\(lease.session)); the member has lost its partitions and is rejoining"
                 ))
         }
         switch phase {
@@ -379,9 +374,9 @@ final class CoordinatorLink: @unchecked Sendable {
         connection.lastContact + .init(lease.session / 2) < now
     }
 
-    /// Joins again by another connection, as do all members on this one.
+    /// Closes an unresponsive connection, so that all of its members reconnect.
     ///
-    /// If this process was held up, the coordinator's answer may wait at the socket: it is read first.
+    /// The check is delayed, because a response may be waiting in the socket if this process was paused.
     private func giveUpUnlessHeard(_ connection: Connection) {
         let number = phaseNumber
         core.eventLoop.scheduleTask(in: .milliseconds(100)) {
@@ -393,9 +388,9 @@ final class CoordinatorLink: @unchecked Sendable {
         }
     }
 
-    /// Joins again by another stream, while there is time.
+    /// Rejoins on a new stream before the lease expires.
     ///
-    /// The coordinator may take the member for gone when this one ends, so nothing is given until it answers.
+    /// The coordinator may remove the member when the old stream ends, so delivery is suspended until it responds.
     private func leaveConnection() {
         lease.hold()
         tellLease()

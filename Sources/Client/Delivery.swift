@@ -3,18 +3,17 @@ internal import NIOCore
 internal import RPC
 internal import Records
 
-/// One partition's way to its leader: the batches that are not yet acknowledged, and the requests that carry
-/// them.
+/// The producer's state for one partition: its unacknowledged batches and in-flight requests.
 ///
-/// Phases: *sending*, while requests are under way or nothing is left; after a failure *waiting*, and then
-/// perhaps *refreshing*, until the oldest batch is sent again.
+/// The normal phase is *sending*. After a failure it is *waiting*, and possibly *refreshing*, until the oldest batch is
+/// retried.
 final class Delivery: @unchecked Sendable {
-    // Sendable: touched on the client's event loop only.
+    // Sendable: confined to the client's event loop.
 
     struct Batch {
-        /// Encoded and compressed once, and sent again as it is, unless it gets another number.
+        /// The encoded and compressed batch, which is resent unchanged unless its sequence changes.
         var bytes: ByteBuffer
-        /// What `bytes` say.
+        /// The sequence that is currently written in `bytes`.
         var number: BatchNumber?
         let accountedBytes: Int
         let generation: Int
@@ -23,9 +22,9 @@ final class Delivery: @unchecked Sendable {
 
     enum Phase {
         case sending
-        /// Something failed; the rest is sent again when the timer fires.
+        /// Backing off after a failure.
         case waiting(Scheduled<Void>)
-        /// The client finds out who leads; then the rest is sent again.
+        /// Waiting for a metadata refresh before the retry.
         case refreshing
     }
 
@@ -35,21 +34,21 @@ final class Delivery: @unchecked Sendable {
     var window = SendWindow<Batch>()
 
     private(set) var phase = Phase.sending
-    /// Rises with every phase, so that what an earlier one waited for is told apart.
+    /// Incremented with each phase, so that callbacks of earlier phases are ignored.
     private(set) var phaseNumber = 0
 
-    /// Requests without an answer, by their number in `window`, and when they were sent.
+    /// The in-flight requests, by their id in `window`.
     var calls: [Int: (token: CallToken, sentAt: NIODeadline)] = [:]
-    /// The leader that they went to.
+    /// The leader that the in-flight requests were sent to.
     var leader: (address: BrokerAddress, epoch: LeaderEpoch)?
-    /// Why to pause once nothing is under way any more.
+    /// The error to back off for once no request is in flight.
     var trouble: Failure?
-    /// The failures since the last success, and the newest of them.
+    /// The number of failures since the last success, and the latest one.
     var failures: (count: Int, last: Failure)?
-    /// Since when brokers have denied that the topic exists.
+    /// When brokers first reported the topic as unknown.
     var unknownSince: NIODeadline?
-    /// What the accumulator was told last.
-    var told: (room: Accumulator.Room, isSlow: Bool) = (.anything, false)
+    /// The last capacity that was set in the accumulator.
+    var told: (capacity: Accumulator.Room, isSlow: Bool) = (.anything, false)
 
     init(lane: Accumulator.Lane, topic: String) {
         self.lane = lane
@@ -57,8 +56,8 @@ final class Delivery: @unchecked Sendable {
     }
 
     func add(_ batches: [Accumulator.Batch], compression: Records.Compression, isNumbered: Bool) {
-        // Nothing more comes until the accumulator is told so.
-        told.room = .nothing
+        // The accumulator has blocked the partition until its capacity is set again.
+        told.capacity = .nothing
         let entries = batches.map { batch in
             SendWindow.Entry(
                 Batch(
@@ -70,9 +69,9 @@ final class Delivery: @unchecked Sendable {
         window.append(entries, isNumbered: isNumbered)
     }
 
-    /// Writes the numbers that `window` has chosen into the batches, where they are others than before.
+    /// Writes the sequences that `window` has assigned into the batch headers, where they have changed.
     ///
-    /// - Parameter transactionEpoch: the producer's, if the batches are part of a transaction.
+    /// - Parameter transactionEpoch: The producer epoch, if the batches are transactional.
     func number(_ batches: Range<Int>, producerID: Int64, transactionEpoch: Int16?) {
         for index in batches {
             let number = window.entries[index].number
@@ -86,7 +85,7 @@ final class Delivery: @unchecked Sendable {
         }
     }
 
-    /// Goes over to another phase, and returns its number.
+    /// Enters a new phase and returns its number.
     @discardableResult
     func begin(_ next: Phase) -> Int {
         if case .waiting(let timer) = phase { timer.cancel() }
@@ -95,7 +94,7 @@ final class Delivery: @unchecked Sendable {
         return phaseNumber
     }
 
-    /// Takes no more answers; what the requests carry may be written all the same.
+    /// Cancels the in-flight requests, whose batches may still be written.
     func giveUpCalls() {
         let given = calls
         calls = [:]
@@ -103,12 +102,12 @@ final class Delivery: @unchecked Sendable {
         for call in given.values { call.token.cancel() }
     }
 
-    /// Whether records that may go elsewhere should.
+    /// Returns whether the sticky partitioner should avoid this partition.
     func isSlow(now: NIODeadline) -> Bool {
         failures != nil && !window.isEmpty || hasSilentCall(now: now)
     }
 
-    /// Whether the leader has owed an answer for a second.
+    /// Returns whether a request has been in flight for more than a second.
     func hasSilentCall(now: NIODeadline) -> Bool {
         calls.values.contains { $0.sentAt < now - .seconds(1) }
     }

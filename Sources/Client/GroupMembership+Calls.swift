@@ -2,12 +2,12 @@ internal import Essentials
 internal import NIOCore
 internal import Protocol
 
-/// Offsets are committed in order, one request at a time.
+/// Offset commits, which are sent in order with one request in flight, and client-side assignment.
 extension GroupMembership {
-    /// Commits what may be committed of `offsets`, and tells if something else was among them.
+    /// Commits the valid offsets among `offsets`, and fails `done` if any belong to lost partitions.
     ///
-    /// - Parameter isEverything: the offsets stand for all that the reader was given, so partitions that were lost
-    ///   with some of it are among them.
+    /// - Parameter isEverything: Whether the offsets represent all delivered records, so that any lost partition with
+    ///   uncommitted records fails the commit.
     func commit(
         _ offsets: [GroupOffset], isEverything: Bool = false,
         done: @escaping OffsetCommits.Completion
@@ -27,12 +27,11 @@ extension GroupMembership {
     static func loss(of names: [TopicPartition]) -> MillraceError {
         MillraceError(
             .staleMemberEpoch,
-            "the consumer has lost \(names.map(\.description).joined(separator: ", ")); whoever reads"
-                + " there now has begun after the last offset that was committed")
+            "the consumer has lost \(names.map(\.description).joined(separator: ", ")); the new owner"
+                + " resumes from the last committed offset")
     }
 
-    /// Commits what the reader has finished, if that is not left to the application, and waits for all commits
-    /// that are under way.
+    /// Commits the processed records if auto-commit is enabled, and calls `next` after all pending commits.
     ///
     /// - Parameter names: `nil` for all partitions.
     func commitFinished(
@@ -48,7 +47,7 @@ extension GroupMembership {
         }
     }
 
-    /// Sends what has gathered, unless a request is under way.
+    /// Sends the queued offsets, unless a commit is in flight.
     func sendCommits() {
         guard link.isJoined, let offsets = commits.next() else { return }
         var request = WireCommitOffsetsRequest()
@@ -74,19 +73,19 @@ extension GroupMembership {
             let isSentAgain = commits.sendAgain()
             core.configuration.onRetry?(MillraceError(error))
             if isSentAgain, error.status == .deadlineExceeded {
-                // The request may still arrive, and must not undo a newer one.
+                // The timed-out request may still arrive, and must not overwrite a newer commit.
                 link.renewEpoch()
             } else {
                 link.callFailed(error)
             }
-            // A newer epoch, or another coordinator, is mostly known by then.
+            // By then, the new epoch or coordinator is usually known.
             core.eventLoop.scheduleTask(in: .milliseconds(50)) { [weak self] in
                 self?.sendCommits()
             }
         }
     }
 
-    /// Has the application's own assignor share out the partitions.
+    /// Runs the application's custom assignor.
     func share(_ task: WireAssignmentTask) {
         guard let body = configuration.assignor.body, task.assignor == configuration.assignor.name
         else { return }
@@ -126,7 +125,7 @@ extension GroupMembership {
         }
         _ = link.call("UpdateMember", request, timeout: core.configuration.requestTimeout) {
             [core] (result: Result<WireUpdateMemberResponse, Failure>) in
-            // The coordinator shares the partitions out itself then.
+            // On failure, the coordinator falls back to its own assignor.
             if case .failure(let error) = result {
                 core.configuration.onRetry?(MillraceError(error))
             }

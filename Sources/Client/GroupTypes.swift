@@ -1,61 +1,60 @@
-/// A consumer group in a list.
+/// The summary of a consumer group.
 public struct GroupSummary: Sendable, Hashable {
     public enum State: String, Sendable, Hashable {
-        /// No members, only offsets.
+        /// The group has offsets but no members.
         case empty
-        /// The partitions are being shared out anew.
+        /// A new assignment is being computed.
         case assigning
-        /// Some member has yet to give up, or to take, a partition.
+        /// Some members have not yet released or taken over their partitions.
         case reconciling
         case stable
-        /// One that this release does not know.
+        /// A state that this client version does not know.
         case unknown
     }
 
     public var name: String
     public var state: State
     public var memberCount: Int
-    /// "consumer" if the brokers share out the partitions, "classic" if a member does; `nil` for offsets without
-    /// members.
+    /// "consumer" for server-side assignment, "classic" for client-side assignment, or `nil` without members.
     public var assignmentProtocol: String?
     /// The broker that coordinates the group, if known.
     public var coordinator: Int32?
 }
 
-/// All groups whose coordinators answered.
+/// The groups of all coordinators that responded.
 public struct GroupList: Sendable, Hashable {
-    /// By name.
+    /// Sorted by name.
     public var groups: [GroupSummary]
-    /// Partitions of `__consumer_offsets` whose coordinator did not answer: their groups are missing.
+    /// The partitions of `__consumer_offsets` whose coordinator did not respond, so that their groups are missing.
     public var missingPartitions: [Int32]
 }
 
-/// A consumer group: its members, what each has, and how far behind it is.
+/// A consumer group's members, assignments and lag.
 public struct GroupDescription: Sendable, Hashable {
     public var summary: GroupSummary
-    /// Rises whenever partitions have to be shared out anew.
+    /// The group epoch, which is incremented at each rebalance.
     public var epoch: Int32
-    /// How they are shared out.
+    /// The name of the assignor in use.
     public var assignor: String
     public var members: [GroupMemberDescription]
-    /// What the group has committed, and what its members have, by topic and partition.
+    /// The committed offset and the owner of each partition, sorted by topic and partition.
     public var partitions: [GroupPartitionDescription]
 
-    /// Records that the group has yet to read, as far as the partitions' leaders answered.
+    /// The total lag in records, over the partitions whose leaders responded.
     public var lag: Int64 {
         partitions.reduce(0) { sum, partition in
             let (sum, isTooLarge) = sum.addingReportingOverflow(max(0, partition.lag ?? 0))
             return isTooLarge ? .max : sum
         }
     }
-    /// How long the record that has waited longest has done so.
+    /// The age of the oldest unconsumed record.
     public var lagTime: Duration? { partitions.compactMap(\.lagTime).max() }
 }
 
 /// A member of a group.
 public struct GroupMemberDescription: Sendable, Hashable {
     public var id: String
-    /// The name that it keeps when its process is started again.
+    /// The instance id of a static member.
     public var instanceID: String?
     public var clientID: String
     public var host: String
@@ -64,32 +63,31 @@ public struct GroupMemberDescription: Sendable, Hashable {
     /// The topics that the member subscribes to.
     public var topics: [String]
     public var topicPattern: String?
-    /// The partitions that the member has.
+    /// The member's current assignment.
     public var assigned: [TopicPartition]
-    /// The partitions that the member will have once other members have given them up.
+    /// The member's target assignment, which it receives once other members have released those partitions.
     public var target: [TopicPartition]
 }
 
-/// Where a group stands in a partition.
+/// A group's position and lag in one partition.
 public struct GroupPartitionDescription: Sendable, Hashable {
     public var name: TopicPartition
-    /// The next record that the group reads; `nil` if it has committed nothing.
+    /// The committed offset, if any.
     public var offset: Int64?
-    /// What was committed with the offset.
+    /// The metadata that was committed with the offset.
     public var metadata: String
-    /// In milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     public var committedAt: Int64?
-    /// Who has the partition; `nil` if nobody does.
+    /// The partition's owner; `nil` if it is unassigned.
     public var memberID: String?
     public var logStartOffset: Int64?
-    /// The end, exclusive, of what is committed in the partition.
     public var highWatermark: Int64?
-    /// Records that the group has yet to read.
+    /// The number of unconsumed records.
     public var lag: Int64?
-    /// When the next record that the group reads was written, in milliseconds since 1970; `nil` if there is none.
+    /// The timestamp of the next unconsumed record, if any, in milliseconds since the Unix epoch.
     public var nextTimestamp: Int64?
-    /// How long that record has waited; zero if there is none.
+    /// The age of the next unconsumed record; zero if there is none.
     public var lagTime: Duration?
-    /// Why the partition's leader could not be asked.
+    /// Why the query to the partition leader failed.
     public var error: String?
 }

@@ -2,40 +2,39 @@ internal import DequeModule
 internal import Essentials
 internal import NIOCore
 
-/// Which records `Consumer.forEach` gives to its handlers next, and how far each partition is done.
+/// Schedules records for the handlers of `Consumer.forEach`, and tracks the processed position of each partition.
 ///
-/// Records wait in lanes, one behind the other; records of different lanes may be handled at the same time.
+/// Records in the same queue are processed in order. Different queues are processed concurrently.
 struct HandlerSchedule {
     enum Lane: Hashable, Sendable {
         case partition(Int)
         case key(Int, ByteBuffer)
-        /// A record without a key has no order to keep.
+        /// A record without a key has its own queue.
         case record(Int, Int)
     }
 
     struct Item: Sendable {
         var record: ConsumedRecord
-        /// Its place among all that was read of the partition.
+        /// The record's index among all steps of its partition.
         var index: Int
     }
 
-    /// Records of a lane, to be handled in order.
+    /// Records of one queue, to be processed in order.
     struct Work: Sendable {
         var lane: Lane
-        /// The partition, by its fetcher's number.
         var number: Int
         var items: [Item]
     }
 
-    /// What has become done at the front of a partition.
+    /// The advance of a partition's contiguous processed prefix.
     struct Progress: Equatable {
         var position: ReadPosition?
-        /// Of batches that need not be kept any more.
+        /// The size of the batches that can be released.
         var bytes = 0
     }
 
     private struct Partition {
-        /// Of each record, and of each batch's end, where the reader stands once it is done.
+        /// The position after each record and after each batch.
         var steps: Deque<(position: ReadPosition, isDone: Bool, isEnd: Bool)> = []
         /// The index of the first of `steps`.
         var firstIndex = 0
@@ -45,11 +44,11 @@ struct HandlerSchedule {
 
     private let order: HandlingOrder
     private var partitions: [Int: Partition] = [:]
-    /// Partitions of which nothing more is handled; their last handlers may still be at work.
+    /// The revoked partitions, whose last handlers may still be running.
     private var gone: Set<Int> = []
     private var lanes: [Lane: Deque<Item>] = [:]
     private var running: Set<Lane> = []
-    /// Lanes with records that nobody is at.
+    /// The queues that have records and no running handler.
     private var ready: Deque<Lane> = []
 
     private static let maxItems = 100
@@ -58,7 +57,7 @@ struct HandlerSchedule {
         self.order = order
     }
 
-    /// Adds what was fetched; returns how far the partition is done now, as there may be no records in it.
+    /// Adds fetched records and returns the partition's progress, which advances if the batch is empty.
     ///
     /// - Throws: `CORRUPT_MESSAGE`.
     mutating func add(
@@ -92,7 +91,7 @@ struct HandlerSchedule {
         lanes[lane, default: []].append(item)
     }
 
-    /// Records that may be handled now.
+    /// Returns records that can be processed now.
     mutating func next() -> Work? {
         while let lane = ready.popFirst() {
             guard var waiting = lanes.removeValue(forKey: lane) else { continue }
@@ -105,7 +104,7 @@ struct HandlerSchedule {
         return nil
     }
 
-    /// The first `count` records of the work are done; the others wait again.
+    /// Marks the first `count` records of `work` as processed and requeues the rest.
     mutating func finish(_ work: Work, count: Int) -> Progress {
         running.remove(work.lane)
         guard let firstIndex = partitions[work.number]?.firstIndex else { return Progress() }
@@ -137,7 +136,7 @@ struct HandlerSchedule {
         return progress
     }
 
-    /// The partition goes: nothing more of it is begun, and what its handlers are at still counts.
+    /// Stops scheduling a partition, while the results of its running handlers still count.
     mutating func drop(_ number: Int) {
         gone.insert(number)
         for lane in lanes.keys where lane.number == number { lanes[lane] = nil }
@@ -148,7 +147,7 @@ struct HandlerSchedule {
         if !running.contains(where: { $0.number == number }) { partitions[number] = nil }
     }
 
-    /// What is left to be done of each partition, in order.
+    /// The unprocessed records of each partition, in order.
     var unfinished: [(number: Int, batches: [ConsumedRecords])] {
         partitions.sorted { $0.key < $1.key }.map { number, partition in
             (number, partition.batches.map { $0.from(partition.finished ?? 0) })
@@ -157,7 +156,6 @@ struct HandlerSchedule {
 }
 
 extension HandlerSchedule.Lane {
-    /// The partition's.
     var number: Int {
         switch self {
         case .partition(let number), .key(let number, _), .record(let number, _): number

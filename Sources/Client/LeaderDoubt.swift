@@ -1,26 +1,25 @@
 internal import Essentials
 internal import NIOCore
 
-/// Why a leader may not be one any more.
+/// A reason to suspect that a leader has been replaced, in order of severity.
 enum LeaderDoubt: Int, Comparable {
-    /// It has sent no records for a while. Mostly nobody has written any, but it may have been replaced.
+    /// The leader has returned no records for a while, usually because none were produced.
     case quiet
-    /// It does not answer, or says that no controller has confirmed it.
+    /// The leader is unresponsive, or reports that it has lost contact with the controller.
     case cutOff
 
     static func < (one: LeaderDoubt, other: LeaderDoubt) -> Bool { one.rawValue < other.rawValue }
 }
 
-/// When to ask other brokers for newer leaders, because of what is heard from those that are known.
+/// Decides when to refresh the metadata because a leader is suspect.
 ///
-/// The pauses grow, for partitions that are only quiet to a minute, so that thousands of idle consumers cost
-/// the brokers little.
+/// The backoff for idle partitions grows to a minute, so that thousands of idle consumers cost little.
 struct LeaderWatch {
-    /// How long a partition may be without new records before that is a doubt.
+    /// How long a partition may have no new records before its leader is suspect.
     static let quietTime = TimeAmount.seconds(5)
-    /// How often to look whether there are doubts.
+    /// How often leaders are checked.
     static let interval = TimeAmount.milliseconds(500)
-    /// How much later than it should a leader may answer before that is a doubt.
+    /// How long a response may be overdue before the leader is suspect.
     static let patience = TimeAmount.seconds(1)
 
     private static let quietBackoff = Backoff.jittered(initial: .seconds(10), limit: .seconds(60))
@@ -31,12 +30,11 @@ struct LeaderWatch {
     private var looks = 0
     private var due = NIODeadline.uptimeNanoseconds(0)
 
-    /// - Parameter cutOffBackoff: the pauses while a leader does not answer.
     init(cutOffBackoff: Backoff = Self.cutOffBackoff) {
         self.cutOffBackoff = cutOffBackoff
     }
 
-    /// Whether to ask now, given the gravest doubt there is.
+    /// Returns whether to refresh the metadata now, given the most severe suspicion.
     mutating func shouldAsk(because doubt: LeaderDoubt?, now: NIODeadline) -> Bool {
         if doubt != last {
             last = doubt

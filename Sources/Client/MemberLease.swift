@@ -1,48 +1,46 @@
 internal import NIOCore
 
-/// Until when a member may read its partitions without having heard of its coordinator.
+/// The time for which a member may consume its partitions without contact with its coordinator.
 ///
-/// The coordinator gives a member's partitions away once it has been silent for a session timeout. So the
-/// member counts that time from when it *sent* what was answered: its lease is over before others begin (M7).
+/// The coordinator reassigns a member's partitions after a session timeout without contact. The member counts from when
+/// it *sent* the last acknowledged message, so its lease expires before another member starts (M7).
 struct MemberLease: Equatable {
-    /// How long the coordinator waits.
     var session: Duration
-    /// When the newest message that was answered had been sent; `nil` while the member has nothing.
+    /// When the last acknowledged message was sent; `nil` if there is no lease.
     private var contact: NIODeadline?
-    /// The stream broke without a word: the coordinator may take the member for dead already.
+    /// Whether the stream broke unexpectedly, so that the coordinator may already have removed the member.
     private var isHeld = false
 
     init(session: Duration) {
         self.session = session
     }
 
-    /// The coordinator has answered a request to join that was sent at `time`.
+    /// Starts or resumes the lease after the response to a join request that was sent at `time`.
     mutating func joined(at time: NIODeadline) {
         contact = max(contact ?? time, time)
         isHeld = false
     }
 
-    /// It has answered something that was sent at `time`, while the member's stream was open.
+    /// Extends the lease after the response to a message that was sent at `time`, while the stream was open.
     mutating func heard(at time: NIODeadline) {
         if let contact, !isHeld { self.contact = max(contact, time) }
     }
 
-    /// Nothing more may be given to the reader until the coordinator has answered again.
+    /// Suspends record delivery until the member has rejoined.
     mutating func hold() { isHeld = true }
 
-    /// The member has lost everything.
     mutating func end() {
         contact = nil
         isHeld = false
     }
 
-    /// A tenth is left for clocks that differ in pace, and for the reader to be told.
+    /// The end of the lease, with a 10% margin for clock drift and for notifying the application.
     private var endsAt: NIODeadline? {
         if BrokenRule.readWithoutLease.isBroken, contact != nil { return .distantFuture }
         return contact.map { $0 + .init(session * 9 / 10) }
     }
 
-    /// Records may be given until then.
+    /// Records may be delivered until this time.
     var givesUntil: NIODeadline { isHeld ? .distantPast : endsAt ?? .distantPast }
 
     func isOver(now: NIODeadline) -> Bool { endsAt.map { $0 <= now } ?? false }

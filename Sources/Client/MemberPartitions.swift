@@ -1,22 +1,22 @@
 internal import NIOCore
 
-/// The partitions of a group's member: decides what is to be done so that it has those that it was assigned.
+/// Decides the steps that reconcile a member's partitions with its assignment.
 ///
-/// A partition *arrives*, is *read*, *leaves* while the reader finishes what it is at, is *released* while its
-/// last offset is committed, and is then gone. One that is assigned again meanwhile arrives anew afterwards.
+/// A partition is *assigning*, then *consuming*, *revoking* while its records in progress are finished, and *releasing*
+/// while its last offset is committed. If it is assigned again meanwhile, it starts over after the release.
 struct MemberPartitions {
     struct Assigned: Equatable {
         var topicID: String
-        /// Where the group goes on; `nil` if it has committed nothing.
+        /// The committed offset, if any.
         var committed: GroupOffset?
     }
 
     enum Step: Equatable {
-        /// Tell that these were taken away.
+        /// Notify the application that these partitions were lost.
         case lose([TopicPartition])
-        /// Begin to read these.
+        /// Start consuming these partitions.
         case take([TopicPartition])
-        /// Commit what is done of these, and give them up.
+        /// Commit the processed records of these partitions and release them.
         case release([TopicPartition])
     }
 
@@ -26,7 +26,7 @@ struct MemberPartitions {
         case leaving(until: NIODeadline)
         case releasing(until: NIODeadline)
 
-        /// When the partition is given up in any case.
+        /// When the partition is released regardless of processing.
         var deadline: NIODeadline? {
             switch self {
             case .arriving, .reading: nil
@@ -44,15 +44,16 @@ struct MemberPartitions {
 
     private var assigned: [TopicPartition: Assigned] = [:]
     private var held: [TopicPartition: Holding] = [:]
-    /// Taken away, and not told yet.
+    /// The lost partitions of which the application has not been notified yet.
     private var lost: [TopicPartition] = []
-    /// Whether the coordinator has yet to hear that partitions were given up.
+    /// Whether released partitions have yet to be reported to the coordinator.
     var isUnconfirmed = false
 
     var isEmpty: Bool { held.isEmpty && lost.isEmpty }
 
-    /// By topic id and name, for the coordinator: also those that were assigned and are yet to be taken, as the
-    /// coordinator would otherwise give them to another member.
+    /// The partitions to report as owned, by topic.
+    ///
+    /// This includes assigned partitions that are not started yet, which the coordinator would otherwise reassign.
     var owned: [(topic: String, topicID: String, partitions: [Int32])] {
         let ids = assigned.mapValues(\.topicID).merging(held.mapValues(\.topicID)) { _, id in id }
         return Dictionary(grouping: ids.keys) { $0.topic }.sorted { $0.key < $1.key }
@@ -65,13 +66,13 @@ struct MemberPartitions {
     /// When `expire` is due.
     var nextDeadline: NIODeadline? { held.values.compactMap(\.stage.deadline).min() }
 
-    /// Takes an assignment over; nothing more may be read of the partitions that this returns.
+    /// Applies an assignment and returns the partitions whose delivery must stop.
     ///
-    /// - Parameter deadline: until when the others are to be given up.
+    /// - Parameter deadline: The time by which revoked partitions must be released.
     mutating func assign(
         _ partitions: [TopicPartition: Assigned], until deadline: NIODeadline
     ) -> (leaving: [TopicPartition], lost: [TopicPartition]) {
-        // What was never taken is given up by that alone, and the coordinator waits to hear so.
+        // A partition that was never started is released implicitly, but the coordinator must still be informed.
         if assigned.keys.contains(where: { held[$0] == nil && partitions[$0] == nil }) {
             isUnconfirmed = true
         }
@@ -80,7 +81,7 @@ struct MemberPartitions {
         var replaced: [TopicPartition] = []
         for (name, holding) in held {
             if let new = partitions[name] {
-                // A topic that was made again under its name has nothing in common with the old one.
+                // The topic was deleted and recreated under the same name.
                 if new.topicID != holding.topicID { replaced.append(name) }
             } else if holding.stage.deadline == nil {
                 held[name]?.stage = .leaving(until: deadline)
@@ -91,9 +92,9 @@ struct MemberPartitions {
         return (leaving.sorted(), replaced.sorted())
     }
 
-    /// What to do next; it is to be carried out before this is asked again.
+    /// Returns the next step, which must be completed before the next call.
     ///
-    /// - Parameter busy: the partitions that the reader is at.
+    /// - Parameter busy: Returns the partitions with records in progress.
     mutating func nextStep(busy: () -> Set<TopicPartition>) -> Step? {
         if !lost.isEmpty {
             defer { lost = [] }
@@ -119,7 +120,7 @@ struct MemberPartitions {
         return .release(done)
     }
 
-    /// Of the partitions to be taken, those that are still ours, and where to begin.
+    /// Starts consuming those of `names` that are still assigned, and returns their committed offsets.
     mutating func taken(_ names: [TopicPartition]) -> [(name: TopicPartition, from: GroupOffset?)] {
         names.compactMap { name in
             guard held[name]?.stage == .arriving, let assigned = assigned[name] else { return nil }
@@ -128,18 +129,18 @@ struct MemberPartitions {
         }
     }
 
-    /// Whether the partition is on its way to the reader, and nothing of it has been read.
+    /// Returns whether the partition is assigned but not yet being consumed.
     func isArriving(_ name: TopicPartition) -> Bool { held[name]?.stage == .arriving }
 
-    /// Where the group stands in a partition that is on its way to the reader.
+    /// Returns the committed offset of a partition that is assigned but not yet being consumed.
     func awaitedStart(of name: TopicPartition) -> Int64? {
         if let stage = held[name]?.stage, stage != .arriving { return nil }
         return assigned[name]?.committed?.offset
     }
 
-    /// These have been given up; returns them, but for those whose time was over before.
+    /// Completes the release of partitions and returns them, except for those that had already expired.
     ///
-    /// - Parameter offsets: how far they were read, in case they come back at once.
+    /// - Parameter offsets: Their processed positions, in case they have been assigned again.
     mutating func released(
         _ names: [TopicPartition], at offsets: [GroupOffset]
     ) -> [TopicPartition] {
@@ -154,14 +155,14 @@ struct MemberPartitions {
         }
     }
 
-    /// Gives up what was not released in time; returns it.
+    /// Marks the partitions that were not released in time as lost, and returns them.
     mutating func expire(now: NIODeadline) -> [TopicPartition] {
         let late = held.filter { $0.value.stage.deadline.map { $0 <= now } ?? false }.keys.sorted()
         lose(late)
         return late
     }
 
-    /// The member is not in the group any more; returns what it had.
+    /// Marks all partitions as lost, and returns them.
     mutating func loseAll() -> [TopicPartition] {
         let names = held.keys.sorted()
         assigned = [:]

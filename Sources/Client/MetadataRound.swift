@@ -1,28 +1,26 @@
-/// What brokers said when they were asked, one after another, where leaders are.
+/// The state of one metadata refresh, which may query several brokers.
 ///
-/// A broker that is cut off from the controllers answers with what it knew before, so the round goes on
-/// until one has answered that a controller has confirmed of late. If there is none, every known broker has
-/// been asked in the end.
+/// A broker that is partitioned from the controllers returns stale metadata. The round therefore continues until a
+/// broker with recent controller contact has responded, or all known brokers have been queried.
 struct MetadataRound: Sendable, Equatable {
-    /// Tells the answers to this round from those that come too late for an earlier one.
+    /// Distinguishes this round's responses from late responses of earlier rounds.
     let number: Int
     private(set) var asked: Set<BrokerAddress> = []
     private(set) var answered: Set<BrokerAddress> = []
-    /// A broker has answered that a controller has confirmed.
+    /// Whether a broker with recent controller contact has responded.
     private(set) var isConfirmed = false
-    /// Calls that are under way.
     private var open = 0
 
     init(number: Int = 0) {
         self.number = number
     }
 
-    /// There is nothing to wait for, unless `next` names more brokers.
+    /// Whether there is nothing to wait for, unless `next` returns more brokers.
     var isOver: Bool { isConfirmed || open == 0 }
 
-    /// The brokers to ask now: one at first, and then twice as many each time.
+    /// Returns the brokers to query next, doubling the total each time.
     ///
-    /// Most often only one broker has the work, and a few silent ones don't hold the round up.
+    /// Usually one request suffices, and a few unresponsive brokers do not delay the round for long.
     mutating func next(of candidates: [BrokerAddress]) -> [BrokerAddress] {
         guard open == 0, !isConfirmed else { return [] }
         let next = candidates.filter { !asked.contains($0) }.prefix(max(1, asked.count))
@@ -41,21 +39,21 @@ struct MetadataRound: Sendable, Equatable {
         open -= 1
     }
 
-    /// Whether to believe a leader that no controller has confirmed when it says where its partition ends.
+    /// Decides whether to trust the end offset from a leader without recent controller contact.
     ///
-    /// To be asked only if the round has found no leader with a newer epoch.
+    /// Call this only if the round found no leader with a newer epoch.
     func verdict(amongst brokers: some Sequence<BrokerAddress>) -> EndVerdict {
-        // A controller can be reached, so the leader will soon be confirmed again, or replaced.
+        // There is an active controller, so the leader will soon regain contact or be replaced.
         if isConfirmed { return .undecided(silent: []) }
         let silent = brokers.filter { !answered.contains($0) }
         return silent.isEmpty && !answered.isEmpty ? .agreed : .undecided(silent: silent)
     }
 }
 
-/// Whether an unconfirmed leader is to be believed about where its partition ends.
+/// Whether to trust the end offset from a leader without recent controller contact.
 enum EndVerdict: Equatable {
-    /// Every broker was asked, and none knows of a newer leader: no controller is there to elect one.
+    /// All brokers responded, none knows a newer leader, and there is no controller to elect one.
     case agreed
-    /// There may be a newer leader; the brokers that did not answer might know.
+    /// There may be a newer leader, which the unreachable brokers might know.
     case undecided(silent: [BrokerAddress])
 }

@@ -2,13 +2,13 @@ public import Logging
 internal import NIOCore
 internal import NIOPosix
 
-/// A connection to one cluster, shared by any number of producers, consumers and admins.
+/// The connections to one cluster, shared by any number of producers, consumers and admins.
 ///
-/// It finds the other brokers through the bootstrap list, keeps one HTTP/2 connection to each broker
-/// in use, and follows partitions to new leaders. Usable from any thread.
+/// The client discovers all brokers from the bootstrap servers, keeps one HTTP/2 connection to each broker in use, and
+/// follows leader changes. It is thread-safe.
 ///
-/// A producer, consumer or admin keeps its client alive. `close()` ends them all; so does dropping the
-/// last reference to everything.
+/// Producers, consumers and admins retain their client. They all stop at `close()`, or when the last reference is
+/// released.
 ///
 /// ```swift
 /// let client = try MillraceClient(bootstrap: "127.0.0.1:9092")
@@ -24,26 +24,25 @@ internal import NIOPosix
 /// ```
 public final class MillraceClient: Sendable {
     public struct Configuration: Sendable {
-        /// Brokers to ask for the rest of the cluster; one that answers is enough.
+        /// The bootstrap servers, of which at least one must be reachable.
         public var bootstrap: [BrokerAddress]
-        /// How long one call may take, and an acks=all write may wait for the other replicas.
+        /// The timeout of one request, including the replication wait of an `acks=all` write.
         public var requestTimeout: Duration = .seconds(30)
-        /// How long to look for a broker that answers, or for a leader, before giving up.
+        /// How long to retry finding a reachable broker or a partition leader.
         public var metadataTimeout: Duration = .seconds(10)
-        /// How long to look for a topic that no broker knows: a new topic takes a moment to reach all of them.
+        /// How long to retry an unknown topic, because a new topic takes a moment to reach all brokers.
         public var unknownTopicGrace: Duration = .seconds(2)
-        /// Ask again where leaders are after this time, even when nothing failed.
+        /// The interval at which the metadata is refreshed even without errors.
         public var metadataMaxAge: Duration = .seconds(60)
-        /// A name for quotas, and for people who look at the members of a group.
+        /// The client id, which is used for quotas and shown in group descriptions.
         public var clientID = ""
-        /// TLS, and who this client is.
+        /// The TLS and authentication settings.
         public var security = ClientSecurity.plain
-        /// Called when a call has waited for a quota, with how long and whose quota it is; must not block.
+        /// Called with a description of the delay and the quota when a request was throttled; must not block.
         public var onThrottle: (@Sendable (String) -> Void)?
-        /// Called with the reason whenever something has failed and is going to be tried again; from
-        /// any thread, and must not block.
+        /// Called with the error before each retry, on any thread; must not block.
         public var onRetry: (@Sendable (MillraceError) -> Void)?
-        /// Gets the messages of the connections; by default nothing is logged.
+        /// The logger for connection events, which discards them by default.
         public var logger = Logger(label: "millrace") { _ in SwiftLogNoOpLogHandler() }
 
         public init(bootstrap: [BrokerAddress]) {
@@ -54,8 +53,7 @@ public final class MillraceClient: Sendable {
     let core: ClientCore
 
     public init(configuration: Configuration) {
-        // The event loops of this group are never shut down, so that clients, producers and consumers may be
-        // dropped in any order.
+        // The singleton group is never shut down, so clients, producers and consumers can be released in any order.
         core = ClientCore(
             configuration: configuration, eventLoop: MultiThreadedEventLoopGroup.singleton.next())
     }
@@ -64,20 +62,19 @@ public final class MillraceClient: Sendable {
         core.close()
     }
 
-    /// Connects to the cluster one of these addresses belongs to: `host:port`, commas between them.
+    /// Creates a client from comma-separated `host:port` bootstrap servers, without connecting yet.
     ///
-    /// - Throws: `INVALID_ARGUMENT` when the list can't be read. Nothing is connected yet.
+    /// - Throws: `INVALID_ARGUMENT` if the list is empty or malformed.
     public convenience init(bootstrap: String) throws(MillraceError) {
         self.init(configuration: Configuration(bootstrap: try BrokerAddress.list(bootstrap)))
     }
 
-    /// Closes every connection, and every producer and consumer of this client.
+    /// Closes all connections, producers and consumers of this client.
     ///
-    /// What is still under way fails with `CLIENT_CLOSED`; close a producer first to have its records
-    /// delivered.
+    /// Pending operations fail with `CLIENT_CLOSED`. Close producers first to flush their records.
     public func close() async {
         core.close()
-        // The loop takes things in order: once it is here, everything is closed.
+        // The event loop runs tasks in order, so everything is closed once this one has run.
         await core.run {}
     }
 }

@@ -1,9 +1,9 @@
 internal import Essentials
 
 extension MillraceError {
-    /// What kind of error it is: the name that Kafka's protocol has for it, or one of the client's own.
+    /// An error code: a Kafka protocol error name, or one that the client defines.
     ///
-    /// A `switch` over it needs a `default`, because brokers of later releases have more codes:
+    /// A `switch` needs a `default`, because newer brokers may return additional codes:
     ///
     /// ```swift
     /// switch error.code {
@@ -35,27 +35,27 @@ extension MillraceError.Code: ExpressibleByStringLiteral, CustomStringConvertibl
 }
 
 extension MillraceError.Code {
-    // MARK: Access
+    // MARK: Authentication and authorization
 
-    /// The password or the token is missing, wrong, or holds no longer.
+    /// The password or token is missing, wrong or expired.
     public static let authenticationFailed = Self(.saslAuthenticationFailed)
-    /// The access rules do not allow this with the topic.
+    /// The ACLs deny the operation on the topic.
     public static let topicAuthorizationFailed = Self(ErrorCode.topicAuthorizationFailed)
-    /// The access rules do not allow this with the group.
+    /// The ACLs deny the operation on the group.
     public static let groupAuthorizationFailed = Self(ErrorCode.groupAuthorizationFailed)
-    /// The access rules do not allow this with the cluster.
+    /// The ACLs deny the operation on the cluster.
     public static let clusterAuthorizationFailed = Self(ErrorCode.clusterAuthorizationFailed)
 
-    // MARK: The client's own
+    // MARK: Client errors
 
-    /// The client, or what was made with it, has been closed.
+    /// The client, producer or consumer is closed.
     public static let clientClosed = Self(rawValue: "CLIENT_CLOSED")
-    /// The task that waited was cancelled.
+    /// The waiting task was cancelled.
     public static let cancelled = Self(rawValue: "CANCELLED")
-    /// The call, or a configuration, makes no sense; nothing was sent.
+    /// An argument or a configuration is invalid, and no request was sent.
     public static let invalidArgument = Self(rawValue: "INVALID_ARGUMENT")
 
-    // MARK: What brokers answer
+    // MARK: Broker errors
 
     public static let unknownServerError = Self(.unknownServerError)
     public static let offsetOutOfRange = Self(.offsetOutOfRange)
@@ -120,13 +120,13 @@ extension MillraceError.Code {
     public static let staleMemberEpoch = Self(.staleMemberEpoch)
     public static let invalidRegularExpression = Self(.invalidRegularExpression)
 
-    // MARK: Transactions and queues
+    // MARK: Transactions and share groups
 
-    /// A newer producer has the same transactional id: this one is of no more use.
+    /// A newer producer has the same transactional id, and this one can no longer be used.
     public static let producerFenced = Self(.producerFenced)
     public static let invalidProducerIDMapping = Self(.invalidProducerIDMapping)
     public static let invalidTransactionTimeout = Self(.invalidTransactionTimeout)
     public static let transactionalIDNotFound = Self(.transactionalIDNotFound)
-    /// The worker does not hold the record, or not any more.
+    /// The worker does not hold the record's acquisition lock.
     public static let invalidRecordState = Self(.invalidRecordState)
 }

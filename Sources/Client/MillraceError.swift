@@ -1,15 +1,14 @@
 internal import Essentials
 internal import RPC
 
-/// Why a call failed: the protocol's name for it, what to do about it, and whether to try again.
+/// The error type of all client operations.
 public struct MillraceError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// What kind of error it is, to `switch` over.
     public let code: Code
-    /// What went wrong, in a sentence that says what to do.
+    /// A human-readable description, including the recommended action.
     public let message: String
-    /// Whether the same call may succeed later.
+    /// Whether the same operation may succeed later.
     public let isRetriable: Bool
-    /// For writes: there was no answer, so the records may or may not have been appended.
+    /// Whether a failed write may nevertheless have been applied, for example because the response was lost.
     public let isOutcomeUnknown: Bool
 
     public init(
@@ -27,12 +26,12 @@ public struct MillraceError: Error, Sendable, Hashable, CustomStringConvertible 
 extension MillraceError {
     static let closed = MillraceError(
         code: .clientClosed,
-        message: "this client, or what was made with it, is closed; create another one")
+        message: "the client, producer or consumer is closed; create a new one")
 
     static let cancelled = MillraceError(
-        code: .cancelled, message: "the task that waited for this was cancelled")
+        code: .cancelled, message: "the waiting task was cancelled")
 
-    /// The same error for a call that may have taken effect.
+    /// A copy of this error with `isOutcomeUnknown` set.
     var withUnknownOutcome: MillraceError {
         MillraceError(
             code: code, message: message, isRetriable: isRetriable, isOutcomeUnknown: true)
@@ -48,14 +47,14 @@ extension MillraceError {
             isOutcomeUnknown: isOutcomeUnknown)
     }
 
-    /// The error as the caller should see it once retrying has come to an end.
+    /// Converts the last failure of a request into a public error.
     init(_ error: Failure, isOutcomeUnknown: Bool = false) {
         self.init(
             code: Code(Self.code(of: error)), message: error.message,
             isRetriable: FailureKind(error) != .permanent, isOutcomeUnknown: isOutcomeUnknown)
     }
 
-    /// The code an answer carried, or the nearest to a failure of the transport.
+    /// Returns the response's error code, or the closest match for a transport failure.
     private static func code(of error: Failure) -> ErrorCode {
         if let code = error.code { return code }
         switch error.status {

@@ -1,6 +1,6 @@
-/// What a consumer has to commit: one request at a time, in which everything that has gathered goes together.
+/// Coalesces a consumer's offset commits, with one request in flight at a time.
 ///
-/// A request that has to be sent again takes newer offsets in place of its own, so that none ever steps back.
+/// A retry uses any newer offsets instead of its own, so that a committed offset never moves back.
 struct OffsetCommits {
     typealias Completion = @Sendable (Result<Void, MillraceError>) -> Void
 
@@ -22,7 +22,7 @@ struct OffsetCommits {
 
         var isEmpty: Bool { offsets.isEmpty && waiters.isEmpty }
 
-        /// Takes those out that wait for one of `names`.
+        /// Removes the offsets of `names` and fails their waiters.
         mutating func drop(_ names: Set<TopicPartition>, _ error: MillraceError) -> [Outcome] {
             for name in names { offsets[name] = nil }
             let dropped = waiters.filter { !$0.names.isDisjoint(with: names) }
@@ -36,19 +36,19 @@ struct OffsetCommits {
     /// The offset that was last committed, by partition.
     private var committed: [TopicPartition: Int64] = [:]
 
-    /// The group has committed these offsets already.
+    /// Records offsets that the group has already committed.
     mutating func note(_ offsets: [GroupOffset]) {
         for offset in offsets { committed[offset.topicPartition] = offset.offset }
     }
 
-    /// The offsets that differ from what is committed.
+    /// Returns the offsets that differ from the committed ones.
     func news(in offsets: [GroupOffset]) -> [GroupOffset] {
         offsets.filter { committed[$0.topicPartition] != $0.offset }
     }
 
-    /// Adds offsets; without any, `done` is called when all that was added before is committed.
+    /// Queues offsets or, if there are none, a waiter for all earlier commits.
     ///
-    /// - Returns: what to tell at once.
+    /// - Returns: An outcome to complete immediately, if there is nothing to wait for.
     mutating func add(_ offsets: [GroupOffset], done: @escaping Completion) -> Outcome? {
         let waiter = (names: Set(offsets.map(\.topicPartition)), done: done)
         guard offsets.isEmpty, waiting.isEmpty else {
@@ -61,7 +61,7 @@ struct OffsetCommits {
         return nil
     }
 
-    /// What to send now; `nil` while a request is under way, or if there is nothing.
+    /// Returns the offsets to send, or `nil` if a request is in flight or nothing is queued.
     mutating func next() -> [GroupOffset]? {
         guard underWay == nil, !waiting.isEmpty else { return nil }
         underWay = waiting
@@ -69,7 +69,7 @@ struct OffsetCommits {
         return underWay?.offsets.values.sorted { $0.topicPartition < $1.topicPartition }
     }
 
-    /// The request was answered, with errors for some partitions.
+    /// Completes the in-flight request, with errors for some partitions.
     mutating func answered(_ errors: [TopicPartition: MillraceError] = [:]) -> [Outcome] {
         guard let round = underWay else { return [] }
         underWay = nil
@@ -81,14 +81,14 @@ struct OffsetCommits {
         }
     }
 
-    /// The request was refused as a whole.
+    /// Fails the whole in-flight request.
     mutating func refused(_ error: MillraceError) -> [Outcome] {
         let round = underWay
         underWay = nil
         return round?.waiters.map { Outcome(done: $0.done, error: error) } ?? []
     }
 
-    /// The request has to be sent again; false if nobody waits for it any more.
+    /// Requeues the in-flight request, or returns false if there is none.
     @discardableResult
     mutating func sendAgain() -> Bool {
         guard let round = underWay else { return false }
@@ -98,14 +98,14 @@ struct OffsetCommits {
         return true
     }
 
-    /// These partitions are not ours any more.
+    /// Fails the commits of lost partitions.
     mutating func drop(_ names: [TopicPartition], _ error: MillraceError) -> [Outcome] {
         let names = Set(names)
         for name in names { committed[name] = nil }
         return (underWay?.drop(names, error) ?? []) + waiting.drop(names, error)
     }
 
-    /// Nothing can be committed any more.
+    /// Fails all commits.
     mutating func end(_ error: MillraceError) -> [Outcome] {
         let waiters = (underWay?.waiters ?? []) + waiting.waiters
         self = OffsetCommits()

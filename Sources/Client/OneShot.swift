@@ -1,18 +1,17 @@
 internal import Synchronization
 
-/// A value that one task waits for; the first one given counts.
+/// A promise for one waiting task, which is resolved by the first value.
 ///
-/// Whoever gives a value, and the cancellation of the waiting task, may race: the task is resumed
-/// exactly once all the same.
+/// Resolution may race with the task's cancellation; the task is still resumed exactly once.
 final class OneShot<Value: Sendable>: Sendable {
     private enum State {
         case open(CheckedContinuation<Value, Never>?)
-        /// Given before the task waited for it.
+        /// Resolved before the task started waiting.
         case given(Value)
         case done
     }
 
-    // A lock, because giver, waiter and canceller are on threads of their own.
+    // Locked, because the resolver, the waiter and the cancellation handler run on different threads.
     private let state = Mutex(State.open(nil))
 
     var isOpen: Bool {
@@ -21,7 +20,7 @@ final class OneShot<Value: Sendable>: Sendable {
         }
     }
 
-    /// Gives the value; false, and nothing happens, when there is one already.
+    /// Resolves the promise, or returns false if it is already resolved.
     @discardableResult
     func give(_ value: Value) -> Bool {
         let (isFirst, waiter) = state.withLock {
@@ -34,14 +33,14 @@ final class OneShot<Value: Sendable>: Sendable {
         return isFirst
     }
 
-    /// Waits for the value that `body` arranges for, even in a cancelled task.
+    /// Passes a promise to `body` and waits for its value, even in a cancelled task.
     static func value(_ body: (OneShot<Value>) -> Void) async -> Value {
         let shot = OneShot<Value>()
         body(shot)
         return await shot.wait()
     }
 
-    /// Waits for the value that `body` arranges for, or takes `cancelled` once the task is cancelled.
+    /// Passes a promise to `body` and waits for its value, or returns `cancelled` if the task is cancelled.
     static func value(
         whenCancelled cancelled: Value, _ body: (OneShot<Value>) -> Void
     ) async -> Value {

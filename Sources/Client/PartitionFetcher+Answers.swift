@@ -3,9 +3,9 @@ internal import NIOCore
 internal import Protocol
 internal import Records
 
-/// What a fetcher makes of answers, and of failures.
+/// Handling of fetch responses and errors.
 extension PartitionFetcher {
-    /// Hands what came on to the reader, from `position` on.
+    /// Decodes a fetch response and buffers its records from `position` on.
     func fetched(
         _ bytes: ByteBuffer, from position: Offset, by step: ReplicaRoute.Step
     ) throws(Failure) {
@@ -36,11 +36,11 @@ extension PartitionFetcher {
             corruptAnswers += 1
             throw Failure(
                 .corruptMessage,
-                "the records of \(name) from offset \(position) on can't be read: \(error)")
+                "cannot decode the records of \(name) at offset \(position): \(error)")
         }
     }
 
-    /// Hands the batches on, those of each leader epoch together: what is committed names the epoch.
+    /// Buffers the batches grouped by leader epoch, because an offset commit includes the epoch.
     func push(_ answer: FetchAnswer, _ headers: [RecordBatchHeader], from start: Offset) {
         var start = start
         var batches = answer.batches
@@ -65,7 +65,7 @@ extension PartitionFetcher {
         if error.code == .offsetOutOfRange { return outOfRange(error) }
         if let unknown = unknownTopicError() {
             guard isInGroup else { return finish(unknown) }
-            // The coordinator takes a deleted topic's partitions away.
+            // The coordinator will revoke the partitions of a deleted topic.
             core.configuration.onRetry?(unknown)
             return tryAgain(pausing: LeaderWatch.cutOffBackoff)
         }
@@ -82,7 +82,7 @@ extension PartitionFetcher {
                     MillraceError(
                         Failure(
                             status: error.status, code: error.code,
-                            "the end of \(name) could not be reached for \(configuration.endTimeout):"
+                            "could not reach the end of \(name) within \(configuration.endTimeout):"
                                 + " \(error.message)")))
             }
             core.configuration.onRetry?(MillraceError(error))
@@ -90,7 +90,7 @@ extension PartitionFetcher {
         }
     }
 
-    /// A leader that has just changed may not know its high watermark yet, so ask again first.
+    /// Resets the offset after two retries, because a new leader may not know its high watermark yet.
     func outOfRange(_ error: Failure) {
         outOfRangeAnswers += 1
         guard outOfRangeAnswers > 2 else { return tryAgain() }
@@ -110,10 +110,10 @@ extension PartitionFetcher {
         }
     }
 
-    /// Tells the reader what it can't read.
+    /// Reports skipped offsets to the application.
     ///
-    /// That comes by itself and not with the next records, so that a group commits where it goes on even if none come
-    /// (G9: a new owner would begin where the old offset leads it by then, behind what came meanwhile).
+    /// G9: the gap is delivered without waiting for records, so that a group commits the new position even if none
+    /// arrive. Otherwise the next owner would reset again, and could skip records that were produced in between.
     func goesOn(at end: Offset, insteadOf start: Offset) {
         let gap = OffsetGap(
             topic: assignment.topic, partition: assignment.partition, start: start.rawValue,
@@ -130,17 +130,17 @@ extension PartitionFetcher {
         let pause = (backoff ?? core.backoff).pause(after: count)
         phase = .waiting(
             core.eventLoop.scheduleTask(in: .init(pause)) {
-                // The loop runs a timer that was cancelled by another one of the same moment.
+                // The loop still runs a timer that was cancelled by another timer with the same deadline.
                 guard self.phaseNumber == number else { return }
-                // The phase drops this timer, because cancelling one that has fired makes the loop search all timers.
+                // Drop the timer first, because cancelling a fired timer makes the loop search all timers.
                 self.phase = .deciding
                 self.refresh { self.proceed() }
             })
-        // The first time, ask at once: most often the new leader is known already.
+        // Refresh immediately after the first failure, because the new leader is usually already elected.
         if count == 1 { core.seekSuccessors(of: leader?.address) }
     }
 
-    /// The error for a topic or partition that brokers have denied knowing for too long.
+    /// Returns an error if access is denied, or the partition has been unknown for `unknownTopicTimeout`.
     func unknownTopicError() -> MillraceError? {
         if let denial = core.metadata.denials[assignment.topic] { return denial }
         let error: MillraceError

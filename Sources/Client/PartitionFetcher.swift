@@ -4,23 +4,22 @@ internal import Protocol
 internal import RPC
 internal import Records
 
-/// Fetches one partition, one request at a time, ahead of the reader.
+/// Prefetches one partition, with one request in flight at a time.
 ///
-/// First it looks up the offsets that it needs, at the leader, then it fetches until it ends: from the leader, or from
-/// another replica as long as that one serves.
+/// It first resolves the start and end offsets at the leader, then fetches from the leader or a follower.
 final class PartitionFetcher: @unchecked Sendable {
-    // Sendable: everything mutable is touched on the client's event loop only.
+    // Sendable: all mutable state is confined to the client's event loop.
 
     enum Phase {
-        /// Not started yet, or deciding what comes next.
+        /// Not started yet, or between steps.
         case deciding
-        /// The leader, or another replica, has been sent a request and has not answered.
+        /// A request to the leader or a follower is in flight.
         case asking(CallToken, RPCClient, since: NIODeadline, replica: NodeID?)
-        /// Something failed; it is tried again when the timer fires.
+        /// Backing off after a failure.
         case waiting(Scheduled<Void>)
-        /// The client finds out who leads; then it goes on.
+        /// Waiting for a metadata refresh.
         case refreshing
-        /// The reader has to catch up first, or wants nothing of the partition for now.
+        /// The buffer is full, or the application has paused the partition.
         case paused
         case ended
     }
@@ -34,31 +33,31 @@ final class PartitionFetcher: @unchecked Sendable {
     let ended: (MillraceError?) -> Void
 
     var phase = Phase.deciding
-    /// Rises with every phase, so that an answer to an earlier one is told apart.
+    /// Incremented with each phase, so that callbacks of earlier phases are ignored.
     var phaseNumber = 0
 
-    /// The next record wanted; `nil` until the start position has been looked up.
+    /// The next offset to fetch; `nil` until the start position is resolved.
     var position: Offset?
     /// The leader epoch of the last record before `position`, if known.
     var lastReadEpoch: LeaderEpoch?
-    /// Where `stopsAtEnd` ends; `nil` until it has been looked up.
+    /// The end offset for `stopsAtEnd`; `nil` until it is resolved.
     var end: (offset: Offset, isConfirmed: Bool)?
 
-    /// Who led when a broker was last asked.
+    /// The leader at the time of the last request.
     var leader: (address: BrokerAddress, epoch: LeaderEpoch)?
     var route: ReplicaRoute
-    /// The highest that any replica has told: others may know less.
+    /// The largest high watermark from any replica.
     var highWatermark: Offset = 0
-    /// A leader has said where the partition ends, as of then.
+    /// Whether a fetch has succeeded.
     var knowsEnd = false
-    /// The leader's last answer said that no controller has confirmed it for a while.
+    /// Whether the leader's last response reported that it has lost contact with the controller.
     var isLeaderUnconfirmed = false
-    /// When records came last, or were first asked for.
+    /// When records last arrived, or fetching started.
     var lastNewsAt: NIODeadline
 
-    /// The failures since the last success, and when the first of them was.
+    /// The number of failures since the last success, and the time of the first.
     var failures: (count: Int, since: NIODeadline)?
-    /// Since when brokers have denied that the topic or the partition exists.
+    /// When brokers first reported the topic or the partition as unknown.
     var unknownSince: NIODeadline?
     var outOfRangeAnswers = 0
     var corruptAnswers = 0
@@ -82,10 +81,10 @@ final class PartitionFetcher: @unchecked Sendable {
 
     var name: String { "\(assignment.topic)-\(assignment.partition)" }
 
-    // MARK: What comes from outside
+    // MARK: Events
 
     func start() {
-        // The consumer may have ended while others of its fetchers were started.
+        // The consumer may have ended while its other fetchers were being started.
         guard case .deciding = phase else { return }
         proceed()
     }
@@ -95,14 +94,14 @@ final class PartitionFetcher: @unchecked Sendable {
         phase = .ended
     }
 
-    /// Goes on if it was paused: the reader has taken something.
+    /// Resumes fetching after buffer space was freed.
     func resume() {
         guard case .paused = phase else { return }
         lastNewsAt = core.now
         proceed()
     }
 
-    /// Why the leader may not be one any more; `nil` when there is no sign of that.
+    /// Returns a reason to suspect that the leader has been replaced, if any.
     func leaderDoubt(now: NIODeadline) -> LeaderDoubt? {
         switch phase {
         case .paused, .ended:
@@ -116,7 +115,7 @@ final class PartitionFetcher: @unchecked Sendable {
         }
     }
 
-    /// Whether a broker that was asked at `since` has been silent for too long.
+    /// Returns whether the response to a request sent at `since`, or to a ping, is overdue.
     func isSilent(
         _ connection: RPCClient, since: NIODeadline, for patience: TimeAmount, now: NIODeadline
     ) -> Bool {
@@ -125,7 +124,7 @@ final class PartitionFetcher: @unchecked Sendable {
             || connection.silentSince.map { max(since, $0) < now - patience } ?? false
     }
 
-    /// Makes sure that the broker that is asked is still there, and leaves a replica that has fallen silent.
+    /// Pings the broker as needed, and falls back to the leader if a follower is unresponsive.
     func timePassed(now: NIODeadline) {
         guard case .asking(_, let connection, let since, let replica) = phase else { return }
         if let interval = ContactPace.interval(afterQuiet: now - lastNewsAt) {
@@ -139,8 +138,7 @@ final class PartitionFetcher: @unchecked Sendable {
         }
     }
 
-    /// Turns to a newer leader at once, from the pause before another try or from an old leader, and leaves a replica
-    /// that is not in sync any more.
+    /// Switches to a newer leader immediately, and away from a follower that has left the ISR.
     func metadataChanged() {
         let partition = core.metadata.partition(assignment.partition, of: assignment.topic)
         if case .asking(_, _, _, let replica?) = phase, !route.isInSync(partition) {
@@ -162,7 +160,7 @@ final class PartitionFetcher: @unchecked Sendable {
 
     // MARK: Phases
 
-    /// Gives up what the present phase waits for; returns the number of the phase that begins.
+    /// Cancels the current phase's request or timer, and returns the next phase number.
     @discardableResult
     func endPhase() -> Int {
         let last = phase
@@ -176,8 +174,7 @@ final class PartitionFetcher: @unchecked Sendable {
         return phaseNumber
     }
 
-    /// Calls `body` when the client knows the newest leaders, or could not find them out, unless something else
-    /// has happened since.
+    /// Calls `body` after a metadata refresh, successful or not, unless the phase has changed.
     func refresh(then body: @escaping () -> Void) {
         let number = endPhase()
         phase = .refreshing
@@ -186,10 +183,10 @@ final class PartitionFetcher: @unchecked Sendable {
         }
     }
 
-    /// Takes the next step: look up what is missing, else fetch.
+    /// Resolves any missing offset, or else fetches.
     func proceed() {
         guard let position else {
-            // Which record is the oldest matters only once it is read.
+            // Resolve the log start offset as late as possible, because it may advance.
             if assignment.start == .earliest, !hasRoom() { return }
             return lookUp(assignment.start) { start in
                 self.position = start
@@ -205,7 +202,7 @@ final class PartitionFetcher: @unchecked Sendable {
                 return proceed()
             }
             return lookUp(.latest) { end in
-                // A reader that begins beyond the end has not read up to it: the fetch will say so.
+                // A position beyond the end does not count as finished; the fetch will report the error.
                 self.end =
                     self.isLeaderUnconfirmed
                     ? (end, false) : (position > end ? .max : end, true)
@@ -221,11 +218,10 @@ final class PartitionFetcher: @unchecked Sendable {
         }
     }
 
-    /// Asks other brokers whether somebody else leads by now, with more records than the leader that says
-    /// that this is the end.
+    /// Checks with other brokers whether a new leader may have records beyond a stale leader's end offset.
     func confirmEnd() {
         end = nil
-        // If another leader, or the same one in touch again, has answered since, its word counts.
+        // A leader with controller contact has responded since, so resolve the end again.
         guard isLeaderUnconfirmed else { return proceed() }
         if let leader { core.doubt(leader.address) }
         refresh { [core] in
@@ -247,17 +243,17 @@ final class PartitionFetcher: @unchecked Sendable {
         let leader = leader?.address.description ?? "none"
         return Failure(
             .leaderNotAvailable,
-            "\(name) may have newer records elsewhere: no controller has confirmed its"
-                + " leader \(leader) for a while"
-                + (others.isEmpty ? "" : ", and \(others) can't be asked")
+            "\(name) may have newer records on another broker: its leader \(leader) has lost"
+                + " contact with the active controller"
+                + (others.isEmpty ? "" : ", and these brokers are unreachable: \(others)")
                 + "; check the network between the brokers and the controllers")
     }
 
-    // MARK: Asking
+    // MARK: Requests
 
-    /// Asks the leader which offset a position stands for.
+    /// Resolves a position to an offset at the leader.
     ///
-    /// - Parameter end: where to begin if no record is as young as `position` says.
+    /// - Parameter end: The offset to use if no record is at or after the timestamp.
     func lookUp(
         _ position: StartPosition, orElse end: Offset? = nil,
         _ found: @escaping @Sendable (Offset) -> Void
@@ -276,21 +272,21 @@ final class PartitionFetcher: @unchecked Sendable {
             epoch throws(Failure) in
             request.currentLeaderEpoch = epoch.rawValue
             return try ByteBuffer.encoding(request)
-        } answered: { bytes throws(Failure) in
+        } onResponse: { bytes throws(Failure) in
             let answer = try bytes.decoding(WireListOffsetsResponse.self)
             self.isLeaderUnconfirmed = answer.unconfirmedMs > 0
             if !self.isLeaderUnconfirmed { self.failures = nil }
             if let offset = answer.hasOffset ? Offset(answer.offset) : end {
                 found(offset)
             } else {
-                // No record is that young: begin with the next one. It may come before the end is known, so it is
-                // looked for once more.
+                // No record is that recent, so start at the end. A match may be appended before the end is known, so
+                // repeat the timestamp lookup afterwards.
                 self.lookUp(.latest) { self.lookUp(position, orElse: $0, found) }
             }
         }
     }
 
-    /// Whether more may be fetched; if not, `resume` goes on.
+    /// Returns whether the buffer has space, and otherwise pauses until `resume`.
     func hasRoom() -> Bool {
         if buffer.withProgress({ $0.hasRoom(number) }) { return true }
         endPhase()
@@ -308,7 +304,7 @@ final class PartitionFetcher: @unchecked Sendable {
         if let lastReadEpoch { request.lastReadEpoch = lastReadEpoch.rawValue }
         request.minBytes = 1
         request.maxBytes = Int32(clamping: configuration.fetchBytes)
-        // The first answer comes at once, so that the reader's lag is known.
+        // The first fetch does not wait, so that the lag is known early.
         var wait = knowsEnd ? configuration.maxWait : .zero
         var replica: NodeID?
         switch step {
@@ -317,7 +313,7 @@ final class PartitionFetcher: @unchecked Sendable {
         case .replica(let broker):
             replica = broker
             request.fromReplica = true
-            // A follower may need a moment to learn that records which were read elsewhere are committed.
+            // A follower's high watermark may briefly trail the position that was reached on another replica.
             wait = max(wait, Self.replicaPatience)
         }
         if let offset = assignment.readAtLeast, position.rawValue <= offset {
@@ -330,13 +326,13 @@ final class PartitionFetcher: @unchecked Sendable {
             epoch throws(Failure) in
             request.currentLeaderEpoch = epoch.rawValue
             return try ByteBuffer.encoding(request)
-        } answered: { bytes throws(Failure) in
+        } onResponse: { bytes throws(Failure) in
             try self.fetched(bytes, from: position, by: step)
             self.proceed()
         }
     }
 
-    /// How long a replica may take to hear of what is committed.
+    /// The time that a follower is given to learn the leader's high watermark.
     static let replicaPatience = Duration.seconds(1)
 
     func nextStep() -> ReplicaRoute.Step {
@@ -349,13 +345,13 @@ final class PartitionFetcher: @unchecked Sendable {
         ) { broker in metadata.brokers[broker].flatMap { core.latency(to: $0) } }
     }
 
-    /// Goes back to the leader from a replica that does not serve, with the position and all that is known.
+    /// Continues at the leader, from the same position, after a follower has failed.
     func leave(_ replica: NodeID, because error: Failure? = nil) {
         route.refused(by: replica, now: core.now)
         if error?.isConnectionFailure ?? true, let address = core.metadata.brokers[replica] {
             core.doubt(address)
         }
-        // The replica may have refused because the leader has changed, which its error or the metadata tell.
+        // The failure may be due to a leader change, which the error or the metadata reveals.
         if let error {
             _ = core.learnsLeader(from: error, of: assignment.partition, in: assignment.topic)
         }
@@ -363,15 +359,15 @@ final class PartitionFetcher: @unchecked Sendable {
         proceed()
     }
 
-    /// Sends a request to the leader, or to another replica; `answered` runs for its answer, unless that was given up.
+    /// Sends a request to the leader or to `replica`, and calls `onResponse` unless the phase has changed.
     func ask(
         _ path: String, at replica: NodeID? = nil, timeout: Duration,
         request: (LeaderEpoch) throws(Failure) -> ByteBuffer,
-        answered: @escaping @Sendable (ByteBuffer) throws(Failure) -> Void
+        onResponse: @escaping @Sendable (ByteBuffer) throws(Failure) -> Void
     ) {
         guard let leader = core.metadata.leader(of: assignment.partition, in: assignment.topic)
         else {
-            return failed(Failure(.leaderNotAvailable, "partition \(name) has no leader now"))
+            return failed(Failure(.leaderNotAvailable, "partition \(name) has no leader"))
         }
         self.leader = (leader.address, leader.epoch)
         do throws(Failure) {
@@ -385,7 +381,7 @@ final class PartitionFetcher: @unchecked Sendable {
                 do throws(Failure) {
                     let answer = try result.get()
                     self.unknownSince = nil
-                    try answered(answer)
+                    try onResponse(answer)
                 } catch {
                     if let replica { return self.leave(replica, because: error) }
                     if error.isConnectionFailure { core.doubt(leader.address) }

@@ -1,21 +1,20 @@
 public import NIOCore
 
-/// Which partition gets a record that names none.
+/// Chooses the partition of records that do not specify one.
 public enum Partitioner: Sendable {
-    /// Chooses for a record of this topic, with this key and value, among so many partitions; `nil` leaves it
-    /// to `keyHash`.
+    /// Returns the partition for a record, or `nil` to fall back to `keyHash`.
     ///
-    /// It runs on the thread that sends, for every record.
+    /// It is called for every record, on the sending thread.
     public typealias Choice =
         @Sendable (
             _ topic: String, _ key: ByteBuffer?, _ value: ByteBuffer?, _ partitionCount: Int
         ) -> Int32?
 
-    /// By the hash of the key, as Kafka's clients do; like `sticky` without a key.
+    /// Uses the murmur2 hash of the key, like Kafka's Java client, and `sticky` for records without a key.
     case keyHash
-    /// Whole batches by turns, and none to a partition that is behind or whose leader does not answer.
+    /// Switches partitions after each batch, and skips those that are backlogged or have an unresponsive leader.
     case sticky
-    /// Each record to the next partition, which makes many small batches.
+    /// Switches partitions after each record, which produces many small batches.
     case roundRobin
     case custom(Choice)
 

@@ -1,8 +1,8 @@
 internal import Synchronization
 
-/// A record that a producer has taken, and perhaps not yet sent.
+/// A handle for the result of a record that a producer has buffered.
 ///
-/// Whoever does not want to know what becomes of it ignores this handle.
+/// The handle can be discarded if the result is not needed.
 public final class PendingRecord: Sendable {
     typealias Outcome = Result<RecordMetadata, MillraceError>
 
@@ -11,13 +11,14 @@ public final class PendingRecord: Sendable {
         case over(Outcome)
     }
 
-    // A lock, because the outcome comes from the client's loop and any number of tasks may wait.
+    // Locked, because the event loop sets the result while any number of tasks wait for it.
     private let state = Mutex(State.open([]))
 
-    /// Where the record ended up, as soon as it is acknowledged.
+    /// The record's partition and offset, available once it is acknowledged.
     ///
-    /// - Throws: why it failed; `CANCELLED` when the task that waits is cancelled, which does not take the record
-    ///   back.
+    /// - Throws: `REQUEST_TIMED_OUT` after `deliveryTimeout`; a broker's permanent error, such as `MESSAGE_TOO_LARGE`,
+    ///   `INVALID_RECORD`, `UNKNOWN_TOPIC_OR_PARTITION` or `TOPIC_AUTHORIZATION_FAILED`; `CLIENT_CLOSED`; or
+    ///   `CANCELLED`, which does not withdraw the record. `isOutcomeUnknown` is set if it may have been written.
     public var metadata: RecordMetadata {
         get async throws(MillraceError) {
             try await OneShot<Outcome>.value(

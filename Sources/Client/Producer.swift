@@ -2,40 +2,40 @@ internal import Essentials
 internal import NIOCore
 internal import Records
 
-/// Sends records in batches to the leaders of their partitions.
+/// Sends records in batches to their partition leaders.
 ///
-/// There are three ways to send a record, which may be mixed:
+/// The three ways to send a record can be mixed:
 ///
-/// | | waits for | tells the outcome by |
+/// | Method | Waits for | Reports the result through |
 /// | --- | --- | --- |
-/// | `send` | the acknowledgement | its result |
-/// | `submit` | room in the buffer | a handle, to be awaited later or ignored |
+/// | `send` | the acknowledgement | its return value |
+/// | `submit` | buffer space | a handle that can be awaited or discarded |
 /// | `enqueue` | nothing | a callback, or `ProducerConfiguration.onDelivery` |
 ///
-/// **Order**: records of one partition are appended in the order in which they were sent. Up to five batches
-/// a partition are under way without an answer; those that are not full wait, and gather more records.
+/// **Ordering**: the records of a partition are appended in the order in which they were sent. Up to five batches per
+/// partition are in flight; a partial batch keeps accumulating records meanwhile.
 ///
-/// **Retries**: failures that may pass (a leader that moves or dies, too few replicas, a lost
-/// connection) are tried again until `deliveryTimeout`. Batches are numbered, so that one that was
-/// appended by a leader which died before it answered is not appended again. Without
-/// `ProducerConfiguration.isIdempotent`, or with fewer acks than all, it may be there twice, and one request a
-/// partition is under way at a time.
+/// **Retries**: retriable errors, such as a leader change, too few in-sync replicas or a lost connection, are retried
+/// until `deliveryTimeout`. Idempotence prevents retries from writing duplicates. Without
+/// `ProducerConfiguration.isIdempotent` and `Acks.all`, duplicates are possible, and only one request per partition is
+/// in flight.
 ///
-/// Usable from any thread. Call `close()` when done: it waits for what was sent. A producer that is
-/// dropped without it stops at once, like `abandon()`.
+/// The producer is thread-safe. Call `close()` to flush and stop it. Releasing it acts like `closeImmediately()`.
 public final class Producer: Sendable {
     private let client: MillraceClient
     private let queue: ProducerQueue
     private let sender: ProducerSender
 
-    /// - Throws: `INVALID_ARGUMENT` when the configuration contradicts itself.
+    /// Creates a producer.
+    ///
+    /// - Throws: `INVALID_ARGUMENT` if the configuration is invalid, or `CLIENT_CLOSED`.
     public convenience init(
         client: MillraceClient, configuration: ProducerConfiguration = .init()
     ) throws(MillraceError) {
         try self.init(client: client, configuration: configuration, transaction: nil)
     }
 
-    /// - Parameter transaction: the one that all records are part of.
+    /// - Parameter transaction: The transaction that all records belong to.
     init(
         client: MillraceClient, configuration: ProducerConfiguration, transaction: TransactionToken?
     ) throws(MillraceError) {
@@ -55,17 +55,19 @@ public final class Producer: Sendable {
 
     private var core: ClientCore { client.core }
 
-    /// Sends one record and waits for its acknowledgement; first for room, when the buffer is full.
+    /// Sends a record and waits for its acknowledgement, first waiting for space if the buffer is full.
     ///
-    /// Cancelling the task ends the waiting with `CANCELLED`, but does not take the record back:
-    /// `isOutcomeUnknown` tells whether it may be written.
+    /// Cancelling the task does not withdraw the record; check `isOutcomeUnknown`.
+    /// - Throws: An error of `submit` or of `PendingRecord.metadata`, such as `MESSAGE_TOO_LARGE`,
+    ///   `UNKNOWN_TOPIC_OR_PARTITION`, `REQUEST_TIMED_OUT`, `CLIENT_CLOSED` or `CANCELLED`.
     public func send(_ record: ProducerRecord) async throws(MillraceError) -> RecordMetadata {
         try await submit(record).metadata
     }
 
-    /// Adds a record to its partition's batch and returns; waits only for room, when the buffer is full.
+    /// Adds a record to its partition's batch, waiting only for metadata and buffer space.
     ///
-    /// - Throws: what no waiting helps against, and `CANCELLED`: the record is not sent then.
+    /// - Throws: `MESSAGE_TOO_LARGE`, `UNKNOWN_TOPIC_OR_PARTITION`, `TOPIC_AUTHORIZATION_FAILED`, `NETWORK_EXCEPTION`,
+    ///   `CLIENT_CLOSED` or `CANCELLED`. The record is not sent in any of these cases.
     @discardableResult
     public func submit(_ record: ProducerRecord) async throws(MillraceError) -> PendingRecord {
         if Task.isCancelled { throw .cancelled }
@@ -76,7 +78,7 @@ public final class Producer: Sendable {
                 if try enqueue(record, completion: { pending.end(with: $0) }) { return pending }
                 try await waitUntilReady(for: record.topic)
             } catch {
-                // The topic may have got this partition since it was described.
+                // The partition may have been created since the last metadata refresh.
                 guard !hasLookedAgain, error.code == .unknownTopicOrPartition,
                     queue.knows(record.topic)
                 else { throw error }
@@ -86,15 +88,15 @@ public final class Producer: Sendable {
         }
     }
 
-    /// Adds a record to its partition's batch and returns at once.
+    /// Adds a record to its partition's batch without waiting.
     ///
-    /// For many records: no task and no suspension for each. Whoever needs no answer for each record
-    /// leaves `completion` out and counts `ProducerConfiguration.onDelivery`.
-    ///
-    /// - Parameter completion: called once, on the client's event loop, with the record's offset or
-    ///   why it failed; must not block. Not called when the result is false or an error is thrown.
-    /// - Returns: false when the buffer is full or the topic is not known yet: `waitUntilReady` first.
-    /// - Throws: what no waiting helps against: a record too large, a partition that does not exist.
+    /// This is the fastest way to send, because it never suspends. If you do not need per-record results, omit
+    /// `completion` and use `ProducerConfiguration.onDelivery`.
+    /// - Parameter completion: Called once on the client's event loop with the record's result, unless this method
+    ///   returns false or throws. Must not block.
+    /// - Returns: False if the buffer is full or the topic's metadata is missing. Call `waitUntilReady` and try again.
+    /// - Throws: `MESSAGE_TOO_LARGE`, `UNKNOWN_TOPIC_OR_PARTITION` for a partition that does not exist, or
+    ///   `CLIENT_CLOSED`.
     public func enqueue(
         _ record: ProducerRecord,
         completion: (@Sendable (Result<RecordMetadata, MillraceError>) -> Void)? = nil
@@ -113,7 +115,10 @@ public final class Producer: Sendable {
         return try accept(appended)
     }
 
-    /// The same for bytes in the caller's memory, which are copied before this returns.
+    /// Like `enqueue(_:completion:)`, but copies the key and the value from the caller's memory.
+    ///
+    /// - Throws: `MESSAGE_TOO_LARGE`, `UNKNOWN_TOPIC_OR_PARTITION` for a partition that does not exist, or
+    ///   `CLIENT_CLOSED`.
     public func enqueue(
         topic: String, partition: Int32? = nil, key: UnsafeRawBufferPointer? = nil,
         value: UnsafeRawBufferPointer?, headers: [RecordHeader] = [], timestamp: Int64? = nil,
@@ -126,14 +131,15 @@ public final class Producer: Sendable {
                 timestamp: timestamp ?? SystemClock.unixMilliseconds, completion: completion))
     }
 
-    /// What has been sent, how long that took, and what waits.
+    /// A snapshot of the producer's counters, latencies and buffer usage.
     public var metrics: ProducerMetrics {
         sender.meter.snapshot(bufferedBytes: queue.usedBytes)
     }
 
-    /// Waits until the topic's partitions are known and the buffer has room.
+    /// Waits until the topic's metadata is available and the buffer has space.
     ///
-    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, or `NETWORK_EXCEPTION` when no broker answers.
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, `TOPIC_AUTHORIZATION_FAILED`, `NETWORK_EXCEPTION` if no broker is
+    ///   reachable, `CLIENT_CLOSED` or `CANCELLED`.
     public func waitUntilReady(for topic: String) async throws(MillraceError) {
         if !queue.knows(topic) {
             let described = try await core.topic(topic)
@@ -144,23 +150,24 @@ public final class Producer: Sendable {
         if Task.isCancelled { throw .cancelled }
     }
 
-    /// Waits until every record sent before is acknowledged or has failed; none lingers.
+    /// Sends all buffered records immediately, and waits until each is acknowledged or has failed.
     ///
-    /// It does so in a cancelled task too, for `deliveryTimeout` at most.
+    /// This ignores task cancellation, and takes at most `deliveryTimeout`.
     public func flush() async {
         await queue.flush { core.eventLoop.execute { [sender] in sender.drain() } }
     }
 
-    /// Flushes, then stops.
+    /// Flushes and then stops the producer.
     ///
-    /// What is sent afterwards fails with `CLIENT_CLOSED`.
+    /// Later sends fail with `CLIENT_CLOSED`.
     public func close() async {
         await flush()
         await abandon()
     }
 
-    /// Stops at once: what is not yet acknowledged fails with `CLIENT_CLOSED`, its outcome unknown
-    /// where a request was under way.
+    /// Stops without flushing, and fails all unacknowledged records with `CLIENT_CLOSED`.
+    ///
+    /// The outcome of records that were in flight is unknown.
     public func abandon() async {
         _ = queue.stop()
         await core.run { [sender] in sender.stop() }

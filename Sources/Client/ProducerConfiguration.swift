@@ -1,70 +1,68 @@
 internal import Records
 
-/// Which replicas must hold a record before it counts as sent.
+/// The replicas that must have a record before it is acknowledged.
 public enum Acks: String, Sendable, Hashable, CaseIterable {
-    /// Every in-sync replica, on stable storage. Survives the loss of brokers.
+    /// All in-sync replicas, on stable storage, so that the record survives broker failures.
     case all
-    /// The leader alone: lost if the leader dies before its followers have it.
+    /// Only the leader, so that the record is lost if the leader fails before replicating it.
     case leader
-    /// None: the record counts as sent when it has left.
+    /// No replica, so that the record may be lost without an error.
     case none
 }
 
-/// What makes batches smaller on their way and on the brokers' disks; consumers need not know.
+/// The compression codec for batches on the network and on disk, which is transparent to consumers.
 public enum Compression: String, Sendable, Hashable, CaseIterable {
     case none
-    /// Small batches, but slow to compress.
+    /// A high compression ratio, but slow to compress.
     case gzip
     case snappy
-    /// Fast, above all to decompress.
+    /// Fast, especially to decompress.
     case lz4
-    /// As small as gzip, in a fraction of its time.
+    /// About the compression ratio of gzip, at a fraction of the CPU time.
     case zstd
 }
 
-/// How a producer batches, waits and retries.
+/// The batching, timeout and retry settings of a producer.
 public struct ProducerConfiguration: Sendable {
     public var acks = Acks.all
-    /// Number the batches, so that one which is sent again, after a leader died for example, is taken once.
+    /// Whether batches carry sequence numbers, so that retries do not write duplicates.
     ///
-    /// Only with `Acks.all`. When no broker can give out a producer id for 15 seconds, or half of
-    /// `deliveryTimeout`, because no controller can be reached, batches are sent without numbers.
+    /// Requires `Acks.all`. If no producer id can be allocated within 15 seconds or half of `deliveryTimeout`, because
+    /// no controller is reachable, batches are sent without idempotence.
     public var isIdempotent = true
-    /// A batch this large is closed and sent.
+    /// The size at which a batch is closed and sent.
     ///
-    /// One larger record makes a batch of its own.
+    /// A larger record gets its own batch.
     public var batchBytes = 128 * 1024
     /// How long a batch waits for more records before it is sent.
     ///
-    /// Zero is adaptive: a record leaves at once when nothing of its partition is under way, and
-    /// otherwise gathers with others until the answer is there or the batch is full. That is best for latency, and
-    /// batches grow by themselves under load; a few milliseconds save CPU at middling rates.
+    /// With zero, batching is adaptive: a record is sent immediately if its partition has nothing in flight, and
+    /// otherwise accumulates until the response arrives or the batch is full. This gives the lowest latency. A few
+    /// milliseconds save CPU at moderate rates.
     public var linger = Duration.zero
-    /// Which partition gets a record that names none.
+    /// Chooses the partition of records that do not specify one.
     public var partitioner = Partitioner.keyHash
-    /// How many bytes of a partition travel in one request, unless one batch is larger.
+    /// The maximum size of a request for one partition, unless a single batch is larger.
     ///
-    /// No more than 1 MiB of batches with numbers, of which up to five are without an answer.
+    /// With idempotence, a request is also limited to 1 MiB, and five batches are in flight at most.
     public var maxRequestBytes = 1024 * 1024
-    /// Records waiting or under way may take this much memory; then `send` waits.
+    /// The memory limit for queued and in-flight records, beyond which `send` waits.
     public var bufferBytes = 64 * 1024 * 1024
-    /// How long a record may take from `send` to its acknowledgement, retries included.
+    /// The maximum time from `send` to the acknowledgement, including retries.
     ///
-    /// `MillraceClient.Configuration.onRetry` tells at once what it waits for, such as room on a full disk.
+    /// `MillraceClient.Configuration.onRetry` reports the cause of each retry immediately, such as a full disk.
     public var deliveryTimeout = Duration.seconds(120)
-    /// Larger records are refused at once.
+    /// The maximum size of a record, above which it is rejected immediately.
     public var maxRecordBytes = 1024 * 1024
-    /// The codec of batches; one that would not become smaller is sent as it is.
+    /// The compression codec, which is skipped for a batch that would not get smaller.
     ///
-    /// None unless asked for: on loopback, where neither network nor disk is scarce, lz4 sends lines
-    /// of JSON about as fast as none does, but a core of the client compresses no more than half a
-    /// gigabyte a second. Where they are scarce take lz4, for a third of the bytes and a quarter less
-    /// work for the brokers, or zstd, for a fifth.
+    /// The default is none, because one client core compresses at most about 500 MB/s. If the network or the disk is
+    /// the bottleneck, use lz4 or zstd. For JSON lines, lz4 reduces the size to a third and the brokers' work by a
+    /// quarter, and zstd reduces the size to a fifth.
     public var compression = Compression.none
-    /// Called on the client's event loop for every batch that was acknowledged or failed; must not
-    /// block.
+    /// Called on the client's event loop for each acknowledged or failed batch; must not block.
     ///
-    /// For programs that send in bulk and need no answer for each record.
+    /// Use this for bulk sends that do not need per-record results.
     public var onDelivery: (@Sendable (DeliveryReport) -> Void)?
 
     public init() {}
@@ -73,27 +71,26 @@ public struct ProducerConfiguration: Sendable {
 
     func validate() throws(MillraceError) {
         guard batchBytes > 0, maxRequestBytes > 0, maxRecordBytes > 0 else {
-            throw .invalidArgument("batchBytes, maxRequestBytes and maxRecordBytes must be above 0")
+            throw .invalidArgument(
+                "batchBytes, maxRequestBytes and maxRecordBytes must be positive")
         }
         guard bufferBytes >= batchBytes else {
-            throw .invalidArgument("bufferBytes must hold at least one batch (batchBytes)")
+            throw .invalidArgument("bufferBytes must be at least batchBytes")
         }
         guard linger >= .zero, deliveryTimeout > linger else {
-            throw .invalidArgument("deliveryTimeout must be longer than linger, which starts at 0")
+            throw .invalidArgument("linger must be at least 0 and less than deliveryTimeout")
         }
     }
 }
 
-/// What became of one batch.
+/// The result of one batch.
 public struct DeliveryReport: Sendable {
     public var topic: String
     public var partition: Int32
     public var recordCount: Int
-    /// Bytes of the records, as they count against `bufferBytes`.
+    /// The size of the records, as charged against `bufferBytes`.
     public var bytes: Int
-    /// Offset of the first record, or why the batch failed.
-    ///
-    /// The offset is -1 with `Acks.none`.
+    /// The offset of the first record, which is -1 with `Acks.none`, or the error.
     public var result: Result<Int64, MillraceError>
 }
 

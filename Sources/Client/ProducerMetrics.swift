@@ -2,10 +2,10 @@ internal import Essentials
 internal import NIOCore
 internal import Synchronization
 
-/// What a producer has done since it was made, and what it holds now.
+/// A producer's cumulative counters and current buffer usage.
 ///
-/// The counts only grow, so that a monitoring system can take them as they are. There is no dependency on any:
-/// read them at its pace, for example with swift-metrics:
+/// The counters are monotonic. The library does not depend on a metrics system; poll them into yours, for example with
+/// swift-metrics:
 ///
 /// ```swift
 /// while !Task.isCancelled {
@@ -17,21 +17,21 @@ internal import Synchronization
 /// }
 /// ```
 ///
-/// `latency.buckets` are those of a Prometheus histogram.
+/// `latency.buckets` maps directly to a Prometheus histogram.
 public struct ProducerMetrics: Sendable, Hashable {
     public var acknowledgedRecords = 0
     public var failedRecords = 0
     public var acknowledgedBatches = 0
     public var failedBatches = 0
-    /// Bytes of acknowledged batches as they travelled, compressed.
+    /// The size of the acknowledged batches, after compression.
     public var acknowledgedBytes = 0
     /// Requests sent, including retries.
     public var requests = 0
-    /// How often something failed and was tried again after a pause.
+    /// The number of retries after a failure.
     public var retries = 0
-    /// From a batch's first record to its acknowledgement.
+    /// The time from a batch's first record to its acknowledgement.
     public var latency = LatencyHistogram()
-    /// What waits or is under way now, as it counts against `ProducerConfiguration.bufferBytes`.
+    /// The size of the queued and in-flight records, as charged against `ProducerConfiguration.bufferBytes`.
     public var bufferedBytes = 0
 
     public var recordsPerBatch: Double {
@@ -39,11 +39,11 @@ public struct ProducerMetrics: Sendable, Hashable {
     }
 }
 
-/// How long something took, counted by powers of two.
+/// A histogram of durations with power-of-two buckets.
 public struct LatencyHistogram: Sendable, Hashable {
-    /// How many took at most `upTo`; the last bucket has everything.
+    /// The cumulative count of durations up to and including `upTo`.
     public struct Bucket: Sendable, Hashable {
-        /// `nil` for no bound.
+        /// `nil` for the last, unbounded bucket.
         public var upTo: Duration?
         public var count: Int
     }
@@ -75,7 +75,7 @@ public struct LatencyHistogram: Sendable, Hashable {
     }
 }
 
-/// Counts for `ProducerMetrics`: the sender adds to it, and anybody may read it.
+/// The thread-safe storage behind `ProducerMetrics`.
 final class ProducerMeter: Sendable {
     private let state = Mutex(ProducerMetrics())
 

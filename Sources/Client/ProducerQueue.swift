@@ -3,10 +3,10 @@ internal import NIOCore
 internal import Records
 internal import Synchronization
 
-/// The accumulator behind a lock, with those who wait for room in it or for a flush.
+/// The accumulator behind a lock, with the tasks that are waiting for buffer space or a flush.
 ///
-/// A lock, because callers on any thread encode their records straight into a batch here, one short
-/// critical section a record, while the sender takes whole batches.
+/// Callers on any thread encode records directly into a batch, in one short critical section per record. The sender
+/// takes whole batches.
 final class ProducerQueue: Sendable {
     typealias Waiter = OneShot<Void>
 
@@ -20,7 +20,7 @@ final class ProducerQueue: Sendable {
     private struct State {
         var accumulator: Accumulator
         var isStopped = false
-        /// The sender has been told to look, and has not looked yet.
+        /// Whether a wakeup of the sender is pending.
         var isWoken = false
         var roomWaiters: [Int: Waiter] = [:]
         var lastRoomWaiter = 0
@@ -31,7 +31,7 @@ final class ProducerQueue: Sendable {
     private let maxRecordBytes: Int
     private let partitioner: Partitioner
 
-    /// Tells the time.
+    /// Used only as a clock.
     private let eventLoop: any EventLoop
 
     init(_ configuration: ProducerConfiguration, eventLoop: any EventLoop) {
@@ -49,7 +49,7 @@ final class ProducerQueue: Sendable {
 
     var isStopped: Bool { state.withLock { $0.isStopped } }
 
-    // MARK: For callers, on any thread
+    // MARK: Callers, on any thread
 
     func append(
         topic: String, partition: Int32?, key: UnsafeRawBufferPointer?,
@@ -85,7 +85,7 @@ final class ProducerQueue: Sendable {
         }
     }
 
-    /// What the program's own partitioner says; asked without the lock, since it may do anything.
+    /// Calls the custom partitioner without holding the lock, because it is arbitrary application code.
     private func choosePartition(
         of topic: String, key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer?
     ) -> Int32? {
@@ -96,7 +96,7 @@ final class ProducerQueue: Sendable {
             topic, key.map { ByteBuffer(bytes: $0) }, value.map { ByteBuffer(bytes: $0) }, count)
     }
 
-    /// What counts against `bufferBytes` now.
+    /// The size that is currently charged against `bufferBytes`.
     var usedBytes: Int { state.withLock { $0.accumulator.usedBytes } }
 
     func knows(_ topic: String) -> Bool {
@@ -110,7 +110,7 @@ final class ProducerQueue: Sendable {
         }
     }
 
-    /// Returns when there is room again, the producer has stopped, or the task is cancelled.
+    /// Waits until the buffer has space, the producer stops, or the task is cancelled.
     func waitForRoom() async {
         var id: Int?
         await Waiter.value(whenCancelled: ()) { waiter in
@@ -122,11 +122,11 @@ final class ProducerQueue: Sendable {
             }
             if id == nil { waiter.give(()) }
         }
-        // If the task was cancelled, nobody has taken the waiter off the list.
+        // After a cancellation, the waiter is still registered.
         if let id, Task.isCancelled { state.withLock { $0.roomWaiters[id] = nil } }
     }
 
-    /// Returns when everything appended before is acknowledged or failed; `wake` tells the sender.
+    /// Wakes the sender with `wake`, and waits until all earlier records are acknowledged or have failed.
     func flush(wake: () -> Void) async {
         let flush = state.withLock { $0.accumulator.beginFlush(now: eventLoop.now) }
         wake()
@@ -141,14 +141,13 @@ final class ProducerQueue: Sendable {
         state.withLock { $0.accumulator.endFlush() }
     }
 
-    /// Refuses everything from now on; false when that was so before.
+    /// Rejects all further records, and returns false if the queue was already stopped.
     func stop() -> Bool {
         let (wasStopped, waiters) = state.withLock { state in
             defer {
                 state.isStopped = true
                 state.roomWaiters = [:]
-                // A flush makes every batch ready at once, so that the sender finds all that is left and
-                // fails it.
+                // A flush makes every batch ready, so that the sender finds and fails all remaining ones.
                 _ = state.accumulator.beginFlush(now: eventLoop.now)
             }
             return (state.isStopped, state.roomWaiters.values)
@@ -157,11 +156,11 @@ final class ProducerQueue: Sendable {
         return !wasStopped
     }
 
-    // MARK: For the sender, on its loop
+    // MARK: Sender, on the event loop
 
-    /// Takes all that may leave, and says when to look again for batches that linger.
+    /// Takes all ready batches, and returns them with the next linger deadline.
     func takeReady(now: NIODeadline) -> (
-        work: [(lane: Accumulator.Lane, topic: String, batches: [Accumulator.Batch])],
+        work: [(queueID: Accumulator.Lane, topic: String, batches: [Accumulator.Batch])],
         next: NIODeadline?
     ) {
         state.withLock { state in
@@ -195,7 +194,7 @@ final class ProducerQueue: Sendable {
         for waiter in waiters { waiter.give(()) }
     }
 
-    /// Says what may leave the partition from now on; true when something may at once.
+    /// Sets what the partition may send, and returns whether it became ready.
     func setRoom(
         _ room: Accumulator.Room, of lane: Accumulator.Lane, isSlow: Bool, now: NIODeadline
     ) -> Bool {

@@ -1,6 +1,6 @@
 public import NIOCore
 
-/// A named value that travels with a record.
+/// A record header.
 public struct RecordHeader: Sendable, Hashable {
     public var name: String
     public var value: ByteBuffer?
@@ -11,16 +11,16 @@ public struct RecordHeader: Sendable, Hashable {
     }
 }
 
-/// One record to be sent.
+/// A record to produce.
 public struct ProducerRecord: Sendable, Hashable {
     public var topic: String
-    /// Chosen by the key's hash, as Kafka's clients do, or evenly without a key, when `nil`.
+    /// The target partition; if `nil`, `ProducerConfiguration.partitioner` chooses it.
     public var partition: Int32?
     public var key: ByteBuffer?
     /// `nil` is a tombstone in a compacted topic.
     public var value: ByteBuffer?
     public var headers: [RecordHeader]
-    /// Milliseconds since 1970; now when `nil`.
+    /// Milliseconds since the Unix epoch; the current time if `nil`.
     public var timestamp: Int64?
 
     public init(
@@ -42,7 +42,7 @@ public struct ProducerRecord: Sendable, Hashable {
     }
 }
 
-/// Where a record ended up.
+/// The position of an acknowledged record.
 public struct RecordMetadata: Sendable, Hashable {
     public var topic: String
     public var partition: Int32

@@ -3,18 +3,18 @@ internal import NIOCore
 internal import Protocol
 internal import RPC
 
-/// Sends the accumulator's batches to the partitions' leaders, until they are acknowledged.
+/// Sends the accumulator's batches to the partition leaders, and retries until they are acknowledged.
 ///
-/// Its timers and calls keep it alive until `stop`, which the producer, or the client, calls.
+/// Its timers and requests retain it until the producer or the client calls `stop`.
 final class ProducerSender: ClientObserver, @unchecked Sendable {
-    // Sendable: everything mutable is touched on the client's event loop only; `queue` has its lock.
+    // Sendable: all mutable state is confined to the client's event loop, except `queue`, which has a lock.
 
     private let core: ClientCore
     private let queue: ProducerQueue
     private let configuration: ProducerConfiguration
     private let wireAcks: WireAcks
     let meter = ProducerMeter()
-    /// Of every partition that was ever sent to, since each has its numbers.
+    /// The state of every partition ever written to, which is retained for its sequence numbers.
     private var deliveries: [Accumulator.Lane: Delivery] = [:]
     private var identity: ProducerIdentity
     private let transaction: TransactionToken?
@@ -22,7 +22,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     private var watch: RepeatedTask?
     private var leaderWatch = LeaderWatch(
         cutOffBackoff: Backoff.jittered(initial: watchInterval, limit: watchInterval))
-    /// So often others are asked who leads, while a leader does not answer and records wait for it.
+    /// How often the metadata is refreshed while a produce request is overdue.
     private static let watchInterval = Duration.milliseconds(200)
 
     init(
@@ -42,11 +42,9 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             }
     }
 
-    /// Starts following metadata.
-    ///
-    /// On the loop, once.
+    /// Starts the sender; must be called once, on the event loop.
     func start() {
-        // The producer may have been dropped since.
+        // The producer may have been released in the meantime.
         guard !queue.isStopped else { return }
         watch = core.eventLoop.scheduleRepeatedTask(
             initialDelay: .init(Self.watchInterval), delay: .init(Self.watchInterval)
@@ -57,9 +55,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         }
     }
 
-    /// Fails what is left and stops: the queue takes nothing any more.
-    ///
-    /// On the loop; more than once does no harm.
+    /// Fails all remaining batches after the queue has stopped; idempotent, and must be called on the event loop.
     func stop() {
         core.stopObserving(self)
         watch?.cancel()
@@ -75,9 +71,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         drain()
     }
 
-    /// Takes everything that may leave and sends it.
-    ///
-    /// On the loop.
+    /// Sends all ready batches; must be called on the event loop.
     func drain() {
         let now = core.now
         switch identity {
@@ -87,8 +81,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         }
         var (work, next) = queue.takeReady(now: now)
         work.reverse()
-        // Taken off the list one by one: a batch gets its numbers without being copied only if nothing else
-        // refers to it.
+        // Pop each element, because writing the sequence avoids a copy only if the batch is uniquely referenced.
         while let (lane, topic, batches) = work.popLast() {
             let delivery = deliveries[lane] ?? Delivery(lane: lane, topic: topic)
             deliveries[lane] = delivery
@@ -103,13 +96,12 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         lingerTimer = core.eventLoop.scheduleTask(deadline: next) { self.drain() }
     }
 
-    // MARK: Numbers
+    // MARK: Producer id
 
     private var producerID: Int64? { if case .known(let id) = identity { id } else { nil } }
 
-    /// Asks for a producer id.
     private func identify() -> Task<Void, Never> {
-        // Records that wait for it have to be sent in time even if there is none.
+        // Leave enough time to deliver the waiting records without idempotence.
         let timeout = min(Self.identificationTimeout, configuration.deliveryTimeout / 2)
         return Task { [core] in
             let result: Result<WireInitProducerIdResponse, MillraceError>
@@ -128,27 +120,27 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
     private func identified(_ result: Result<WireInitProducerIdResponse, MillraceError>) {
         switch identity {
         case .asking, .askingAgain: break
-        // The sender has been stopped since.
+        // The sender has stopped in the meantime.
         case .known, .none: return
         }
         switch result {
         case .success(let answer):
             identity = .known(answer.producerID)
         case .failure(let error):
-            // A cluster of an older release gives out no ids, and never will.
+            // Do not retry if the cluster does not support producer ids.
             let isFinal = error.code == .unsupportedVersion
             identity = .none(askAgainAt: isFinal ? nil : core.now + Self.identificationPause)
         }
         drain()
     }
 
-    /// Longer than the controllers take to elect another one of them.
+    /// Longer than a controller election takes.
     private static let identificationTimeout = Duration.seconds(15)
     private static let identificationPause = TimeAmount.seconds(5)
 
-    // MARK: One partition
+    // MARK: Sending
 
-    /// Sends what may leave now to the leader known now, or finds out who that is.
+    /// Sends the partition's waiting batches to its leader, or starts discovering the leader.
     private func advance(_ delivery: Delivery) {
         guard !queue.isStopped else { return close(delivery) }
         guard case .sending = delivery.phase else { return settle(delivery) }
@@ -156,14 +148,14 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         while delivery.window.hasNext {
             guard let leader = core.metadata.leader(of: delivery.partition, in: delivery.topic)
             else {
-                // While requests are under way, their answers decide what comes next.
+                // The responses to in-flight requests determine the next step.
                 guard delivery.calls.isEmpty else { break }
                 let error = Failure(
                     .leaderNotAvailable,
-                    "partition \(delivery.topic)-\(delivery.partition) has no leader now")
+                    "partition \(delivery.topic)-\(delivery.partition) has no leader")
                 return pause(delivery, after: error)
             }
-            // All that is under way has to go the same way, or it would not arrive in order.
+            // All in-flight requests must use the same connection to preserve their order.
             guard delivery.calls.isEmpty || leader.address == delivery.leader?.address else {
                 break
             }
@@ -182,7 +174,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         let timeout = min(
             core.configuration.requestTimeout, .nanoseconds(max(left.nanoseconds, 1_000_000)))
         do throws(Failure) {
-            // Epochs are the coordinator's to give, so a transaction can't go on behind a gap.
+            // Only the coordinator may bump a transactional epoch, so a transaction cannot recover from a gap.
             guard
                 transaction == nil || delivery.window.entries[batches.lowerBound].number?.epoch == 0
             else {
@@ -193,11 +185,11 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
                 topic: delivery.topic, partition: delivery.partition, acks: wireAcks,
                 timeout: timeout, transactionalID: transaction?.transactionalID ?? "",
                 batches: batches.map { delivery.window.entries[$0].batch.bytes })
-            // A little longer than the broker's own, so that its answer, which says more, wins.
+            // Wait slightly longer than the broker, whose timeout error is more informative.
             let token = core.connection(to: address).unary(
                 ProduceRequestCoding.path, pieces, timeout: timeout + .milliseconds(500)
             ) { result in
-                // Without the call among the others, it was given up.
+                // Ignore the response to a cancelled request.
                 guard delivery.calls.removeValue(forKey: request) != nil else { return }
                 self.answered(delivery, request, result, by: address)
             }
@@ -244,21 +236,21 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         }
     }
 
-    /// Where the first record is; -1 if the answer does not say so.
+    /// Returns the base offset in a produce response, or -1 if there is none.
     static func baseOffset(in bytes: ByteBuffer) throws(Failure) -> Int64 {
         guard let answer = try? bytes.decoding(WireProduceResponse.self) else {
-            throw Failure(.networkException, "the leader's answer can't be read")
+            throw Failure(.networkException, "cannot decode the leader's produce response")
         }
         guard let result = answer.results.first else { return -1 }
         guard result.error.isEmpty else {
             throw Failure(ErrorCode(name: result.error) ?? .unknownServerError, result.message)
         }
-        // No log gets as far, and the offsets of the batch's records are counted from there.
+        // Reject an implausible offset, which would overflow when the record positions are added.
         guard result.hasBaseOffset, result.baseOffset < .max - Int64(Int32.max) else { return -1 }
         return result.baseOffset
     }
 
-    /// What a failed request says about its batches.
+    /// Classifies the error of a produce request.
     private static func answer(
         _ error: Failure, isNumbered: Bool
     ) -> SendWindow<Delivery.Batch>.Answer {
@@ -267,7 +259,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             case .outOfOrderSequenceNumber, .unknownProducerID, .invalidProducerEpoch:
                 return .outOfSequence
             case .duplicateSequenceNumber:
-                // From a broker of 0.9.0: it was appended long ago, and the offset is no longer known.
+                // A 0.9.0 broker reports this for a batch that was appended too long ago to know its offset.
                 return .appended(-1)
             default:
                 break
@@ -281,7 +273,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             mayConcernOneBatch: error.code.map(mayConcernOneBatch) == true)
     }
 
-    /// Whether the broker may have refused a whole request because of one of its batches.
+    /// Returns whether a single batch can cause this error for the whole request.
     private static func mayConcernOneBatch(_ code: ErrorCode) -> Bool {
         switch code {
         case .messageTooLarge, .recordListTooLarge, .invalidRecord, .invalidTimestamp: true
@@ -289,7 +281,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         }
     }
 
-    /// Sends again after a pause, or as soon as metadata names a newer leader.
+    /// Retries after a backoff, or as soon as the metadata has a newer leader.
     private func pause(_ delivery: Delivery, after error: Failure) {
         delivery.trouble = nil
         let count = (delivery.failures?.count ?? 0) + 1
@@ -306,7 +298,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         delivery.begin(
             .waiting(
                 core.eventLoop.scheduleTask(in: pause) {
-                    // The loop runs a timer that was cancelled by another one of the same moment.
+                    // The loop still runs a timer that was cancelled by another timer with the same deadline.
                     guard delivery.phaseNumber == phase else { return }
                     guard mustRefresh else { return self.sendAgain(delivery) }
                     let phase = delivery.begin(.refreshing)
@@ -315,7 +307,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
                     }
                 }))
         settle(delivery)
-        // The first time, ask at once: most often the new leader is known already.
+        // Refresh immediately after the first failure, because the new leader is usually already elected.
         if mustRefresh, count == 1 { core.seekSuccessors(of: delivery.leader?.address) }
     }
 
@@ -324,7 +316,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         advance(delivery)
     }
 
-    /// The error for a topic that brokers have denied knowing for longer than one takes to get around.
+    /// Returns an error if the topic has been unknown for `unknownTopicTimeout`.
     private func unknownTopicError(_ delivery: Delivery) -> MillraceError? {
         guard core.metadata.topicErrors[delivery.topic] == ErrorCode.unknownTopicOrPartition.name
         else {
@@ -338,7 +330,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
             delivery.topic, ErrorCode.unknownTopicOrPartition.name)
     }
 
-    // MARK: What the client tells
+    // MARK: ClientObserver
 
     func clientClosed() {
         _ = queue.stop()
@@ -363,19 +355,19 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         }
     }
 
-    /// P17: a replaced leader commits nothing that its successor lacks, so there is nothing to wait for.
+    /// Retries at the new leader without waiting for the old one.
     ///
-    /// What it replicated before may be in the new leader's log all the same.
+    /// P17: a replaced leader commits nothing that its successor lacks. The batches may already be in the new leader's
+    /// log.
     private func turnToNewLeader(_ delivery: Delivery) {
         delivery.giveUpCalls()
         delivery.trouble = nil
-        // The new one may have yet to hear of its election, and is asked again as soon as the old one was at first.
+        // Reset the backoff, because the new leader may not have learned of its election yet.
         delivery.failures?.count = 0
         sendAgain(delivery)
     }
 
-    /// A leader that is paused or cut off sends nothing, not even that it has been replaced: other brokers
-    /// know that.
+    /// Refreshes the metadata if a request is overdue, because a stalled leader cannot report its replacement.
     private func lookForNewLeaders() {
         let now = core.now
         let silent = deliveries.values.filter { $0.hasSilentCall(now: now) }
@@ -387,18 +379,18 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         core.refresh { _ in }
     }
 
-    // MARK: Ends
+    // MARK: Completion
 
-    /// Fails the batches whose time is up.
+    /// Fails the batches that have exceeded `deliveryTimeout`.
     private func expire(_ delivery: Delivery) {
         let timeout = configuration.deliveryTimeout
-        let reason = delivery.failures.map { "; last: \($0.last.message)" } ?? ""
+        let reason = delivery.failures.map { "; last error: \($0.last.message)" } ?? ""
         delivery.window.fail(
             createdUpTo: core.now - .init(timeout),
             MillraceError(.requestTimedOut, "not acknowledged within \(timeout)\(reason)"))
     }
 
-    /// Fails everything, because the producer has stopped.
+    /// Fails all batches, because the producer has stopped.
     private func close(_ delivery: Delivery) {
         delivery.giveUpCalls()
         delivery.begin(.sending)
@@ -406,7 +398,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         settle(delivery)
     }
 
-    /// Tells what has become of batches, and the queue what may follow them.
+    /// Reports the results of completed batches, and updates the partition's send capacity.
     private func settle(_ delivery: Delivery) {
         for (entry, result) in delivery.window.takeOver() {
             report(
@@ -417,7 +409,7 @@ final class ProducerSender: ClientObserver, @unchecked Sendable {
         }
         let now = core.now
         let (room, isSlow) = (delivery.window.room, delivery.isSlow(now: now))
-        guard room != delivery.told.room || isSlow != delivery.told.isSlow else { return }
+        guard room != delivery.told.capacity || isSlow != delivery.told.isSlow else { return }
         delivery.told = (room, isSlow)
         if queue.setRoom(room, of: delivery.lane, isSlow: isSlow, now: now) {
             core.eventLoop.execute { self.drain() }

@@ -4,80 +4,80 @@ public struct QuorumDescription: Sendable, Hashable {
     public var leaderID: Int32?
     public var leaderEpoch: Int32
     public var highWatermark: Int64
-    /// The first offset that the leader's log still has; `nil` when not told.
+    /// The leader's log start offset; `nil` if not reported.
     public var logStartOffset: Int64?
-    /// Exclusive.
+    /// The leader's log end offset.
     public var logEndOffset: Int64?
-    /// The leader's newest snapshot; `nil` when it has none.
+    /// The leader's latest snapshot, if any.
     public var snapshot: SnapshotDescription?
     public var voters: [QuorumReplicaDescription]
     public var observers: [QuorumReplicaDescription]
 }
 
-/// A snapshot of the metadata, which stands for the records before its end.
+/// A snapshot of the metadata.
 public struct SnapshotDescription: Sendable, Hashable {
-    /// Exclusive end of the records that it replaces.
+    /// The exclusive end offset of the records that the snapshot covers.
     public var endOffset: Int64
-    /// Leader epoch of the last of them.
+    /// The leader epoch of the last covered record.
     public var epoch: Int32
     public var sizeBytes: Int64?
 }
 
-/// A controller or broker that follows the metadata log.
+/// A controller or broker that replicates the metadata log.
 public struct QuorumReplicaDescription: Sendable, Hashable {
     public var id: Int32
-    /// The id of its metadata log directory; `nil` when not known.
+    /// The id of the replica's metadata log directory; `nil` if unknown.
     public var directoryID: String?
-    /// `nil` when this leader has not heard from it.
+    /// `nil` if the replica has not fetched from this leader.
     public var logEndOffset: Int64?
-    /// Records it is behind the leader; `nil` when this leader has not heard from it.
+    /// The number of records by which the replica trails the leader; `nil` if it has not fetched.
     public var lag: Int64?
-    /// Milliseconds since 1970; `nil` when this leader has not heard from it.
+    /// Milliseconds since the Unix epoch; `nil` if the replica has not fetched.
     public var lastFetchTimestamp: Int64?
-    /// When it last held everything the leader then had.
+    /// When the replica was last fully caught up with the leader.
     public var lastCaughtUpTimestamp: Int64?
     public var host: String
     public var port: Int
 }
 
-/// Who leads the quorum, and since which epoch.
+/// The quorum leader and its epoch.
 public struct QuorumLeader: Sendable, Hashable {
     public var id: Int32
     public var epoch: Int32
 }
 
-/// What lies at a path of the cluster's metadata.
+/// An entry in the metadata tree.
 public struct MetadataEntry: Sendable, Hashable {
     public enum Content: Sendable, Hashable {
-        /// Names of what lies below, sorted.
+        /// The sorted names of a directory's children.
         case directory([String])
-        /// JSON.
+        /// A leaf's value as JSON.
         case value(String)
     }
 
     public var path: String
     public var content: Content
-    /// Exclusive end of the committed records that this is the result of.
+    /// The exclusive end offset of the committed records that this entry reflects.
     public var offset: Int64
 }
 
-/// Some records of the metadata log, decoded.
+/// A page of decoded records from the metadata log.
 public struct MetadataDump: Sendable, Hashable {
     public struct Record: Sendable, Hashable {
         public var offset: Int64
         public var epoch: Int32
-        /// When the leader appended it, in milliseconds since 1970.
+        /// When the leader appended the record, in milliseconds since the Unix epoch.
         public var timestamp: Int64
-        /// Such as "partitionChange", or "leaderChange" for one of the quorum's own.
+        /// The record type, such as "partitionChange", or "leaderChange" for a Raft control record.
         public var type: String
-        /// JSON.
+        /// The record as JSON.
         public var value: String
     }
 
     public var records: [Record]
-    /// Where to go on; equal to `highWatermark` at the end.
+    /// The offset of the next page, which equals `highWatermark` at the end of the log.
     public var nextOffset: Int64
     public var highWatermark: Int64
-    /// The first offset that the log still has; a snapshot stands for what was before.
+    /// The first offset in the log, below which a snapshot covers the records.
     public var logStartOffset: Int64
 }

@@ -1,15 +1,15 @@
 internal import Essentials
 internal import NIOCore
 
-/// Which replica a partition is read from, from one fetch to the next: the leader, until a selector prefers another.
+/// Chooses the replica for each fetch of a partition: the leader, unless the selector prefers a follower.
 struct ReplicaRoute: Sendable {
     enum Step: Hashable, Sendable {
-        /// - asks: the leader is told the reader's rack, and may name another replica in place of records.
+        /// With `sendsRack`, the leader may respond with a preferred read replica instead of records.
         case leader(asks: Bool)
         case replica(NodeID)
     }
 
-    /// A replica that refused, or was left for another one.
+    /// The temporary exclusion of a replica that failed or was deselected.
     private struct Rest: Sendable {
         var count: Int
         var end: NIODeadline
@@ -23,14 +23,14 @@ struct ReplicaRoute: Sendable {
     private var nextQuestion = NIODeadline.uptimeNanoseconds(0)
     private var nextChoice = NIODeadline.uptimeNanoseconds(0)
     private var resting: [NodeID: Rest] = [:]
-    /// What the metadata said when a replica was last chosen.
+    /// The partition's metadata at the last selection.
     private var known: ClusterMetadata.Partition?
 
     private static let choiceInterval = TimeAmount.seconds(1)
     private static let questionInterval = Backoff.jittered(
         initial: .seconds(300), limit: .seconds(300))
     private static let rest = Backoff.jittered(initial: .seconds(1), limit: .seconds(60))
-    /// After this time a replica's earlier refusals count no longer.
+    /// How long an earlier exclusion increases the backoff of the next one.
     private static let memory = TimeAmount.seconds(120)
 
     init(_ configuration: ConsumerConfiguration) {
@@ -38,9 +38,9 @@ struct ReplicaRoute: Sendable {
         selector = configuration.replicaSelector ?? (rack == nil ? .leader : .preferred)
     }
 
-    /// Where the next fetch goes.
+    /// Returns the target of the next fetch.
     ///
-    /// - Parameter latency: how quickly a broker answers; asked only if the selector wants to know.
+    /// - Parameter latency: Returns a broker's round-trip time. Called only if the selector measures latency.
     mutating func next(
         for name: TopicPartition, _ partition: ClusterMetadata.Partition, now: NIODeadline,
         racks: [NodeID: String], latency: (NodeID) -> Duration?
@@ -86,16 +86,16 @@ struct ReplicaRoute: Sendable {
             count: last + 1, end: now + .init(Self.rest.pause(after: last + 1)))
     }
 
-    // MARK: What came of it
+    // MARK: Results
 
-    /// The leader was told the rack, and has named a replica; `nil` if it serves the reader itself.
+    /// Stores the leader's preferred read replica, which is `nil` for the leader itself.
     mutating func suggested(_ replica: NodeID?, now: NIODeadline) {
         suggestion = replica
         nextQuestion = now + .init(Self.questionInterval.pause(after: 1))
         nextChoice = now
     }
 
-    /// A replica did not serve the reader, who goes back to the leader for now.
+    /// Excludes a replica that failed, and falls back to the leader.
     mutating func refused(by replica: NodeID, now: NIODeadline) {
         letRest(replica, now: now)
         guard current == replica else { return }
@@ -103,7 +103,7 @@ struct ReplicaRoute: Sendable {
         nextChoice = now + Self.choiceInterval
     }
 
-    /// Whether the replica that is read from is still in sync.
+    /// Returns whether the selected replica is still in the ISR.
     func isInSync(_ partition: ClusterMetadata.Partition?) -> Bool {
         current.map { partition?.isr.contains($0) ?? false } ?? true
     }

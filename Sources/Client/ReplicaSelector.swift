@@ -1,19 +1,18 @@
-/// Chooses the replica that a consumer reads a partition from.
+/// Chooses the replica from which a consumer fetches a partition (KIP-392).
 ///
-/// `leader`, `preferred` and `adaptive` are there; one of your own needs only `replica(for:)`. Whatever it chooses,
-/// each record comes once and in order: a replica that falls behind, leaves the in-sync replicas or dies is left for
-/// the leader, and tried again later.
+/// The built-in selectors are `leader`, `preferred` and `adaptive`. A custom selector only needs `replica(for:)`.
+/// Records are always returned once and in order: if a follower lags, leaves the ISR or fails, the consumer falls back
+/// to the leader and retries the follower later.
 public protocol ReplicaSelector: Sendable {
-    /// Whether leaders are asked which replica suits the consumer, if it has a rack: see
-    /// `ReadablePartition.suggestion`.
+    /// Whether a consumer with a rack requests `PartitionView.preferredReadReplica` from the leader.
     var asksLeaders: Bool { get }
 
-    /// Whether `ReadablePartition.Replica.latency` is measured, over a connection to each broker with a replica.
+    /// Whether `PartitionView.Replica.latency` is measured, which needs a connection to each replica's broker.
     var measuresLatency: Bool { get }
 
-    /// The broker to read from, one of `partition.replicas`; `nil` for the leader.
+    /// Returns the id of a broker in `partition.replicas`, or `nil` for the leader.
     ///
-    /// Called about once a second while the partition is read, on a thread that must not be blocked.
+    /// This is called about once per second while the partition is being fetched, and must not block.
     func replica(for partition: ReadablePartition) -> Int32?
 }
 
@@ -22,13 +21,13 @@ extension ReplicaSelector {
     public var measuresLatency: Bool { false }
 }
 
-/// What a `ReplicaSelector` may want to know.
+/// The input of a `ReplicaSelector`.
 public struct ReadablePartition: Sendable, Hashable {
     public struct Replica: Sendable, Hashable {
         public var broker: Int32
         public var rack: String?
         public var isLeader: Bool
-        /// How long the broker takes to answer when it has nothing to look up; `nil` until that has been measured.
+        /// The round-trip time to the broker; `nil` until it has been measured.
         public var latency: Duration?
 
         public init(broker: Int32, rack: String?, isLeader: Bool, latency: Duration?) {
@@ -41,16 +40,16 @@ public struct ReadablePartition: Sendable, Hashable {
 
     public var topic: String
     public var partition: Int32
-    /// Where the consumer is.
+    /// The consumer's rack.
     public var rack: String?
-    /// The leader, and those of the others that are in sync.
+    /// The leader and the in-sync followers.
     ///
-    /// One that has refused, or was left for another, is not among them for a second, then two, four and so on up to a
-    /// minute, so that readers don't move to and fro.
+    /// To prevent flapping, a follower that failed or was deselected is excluded with an exponential backoff, from one
+    /// second to one minute.
     public var replicas: [Replica]
-    /// The broker that is read from now.
+    /// The broker that the consumer currently fetches from.
     public var current: Int32
-    /// The broker that the leader has named, by `replica.selector` of its configuration.
+    /// The broker that the leader recommends, according to its `replica.selector` setting.
     public var suggestion: Int32?
 
     public init(
@@ -66,14 +65,14 @@ public struct ReadablePartition: Sendable, Hashable {
     }
 }
 
-/// Reads from leaders only.
+/// Always fetches from the leader.
 public struct LeaderSelector: ReplicaSelector {
     public init() {}
 
     public func replica(for partition: ReadablePartition) -> Int32? { nil }
 }
 
-/// Reads where the brokers say, by their setting `replica.selector`: usually in the consumer's rack.
+/// Fetches from the leader's preferred read replica, which is usually in the consumer's rack.
 public struct PreferredReplicaSelector: ReplicaSelector {
     public init() {}
 
@@ -82,12 +81,11 @@ public struct PreferredReplicaSelector: ReplicaSelector {
     public func replica(for partition: ReadablePartition) -> Int32? { partition.suggestion }
 }
 
-/// Reads where the brokers say, or else in the consumer's rack, until that replica answers much more slowly than another
-/// one.
+/// Fetches from the preferred read replica or the consumer's rack, unless that replica is much slower than another.
 ///
-/// While no replica is that slow it reads from the same one as `preferred`, so that it costs nothing to choose it.
+/// While no replica is slow, it behaves like `preferred`.
 public struct AdaptiveReplicaSelector: ReplicaSelector {
-    /// A replica is left when it takes more than three times as long as the quickest, and this much longer.
+    /// A replica is slow if its latency exceeds both three times the lowest and the lowest plus this tolerance.
     public var tolerance: Duration
 
     public init(tolerance: Duration = .milliseconds(20)) { self.tolerance = tolerance }
@@ -101,8 +99,8 @@ public struct AdaptiveReplicaSelector: ReplicaSelector {
             guard let quickest, let latency = replica.latency else { return false }
             return latency > quickest * 3 && latency > quickest + tolerance
         }
-        // In this order: where the brokers say, in the rack, where it is now, any other; of several the leader, which has
-        // each record first.
+        // Prefer the leader's recommendation, then the same rack, then the current replica. Ties go to the leader,
+        // which has each record first.
         func rank(_ replica: ReadablePartition.Replica) -> Int {
             if replica.broker == partition.suggestion { return 0 }
             let follows = replica.isLeader ? 0 : 1
@@ -115,16 +113,16 @@ public struct AdaptiveReplicaSelector: ReplicaSelector {
 }
 
 extension ReplicaSelector where Self == LeaderSelector {
-    /// Reads from leaders only.
+    /// Always fetches from the leader.
     public static var leader: Self { Self() }
 }
 
 extension ReplicaSelector where Self == PreferredReplicaSelector {
-    /// Reads where the brokers say.
+    /// Fetches from the leader's preferred read replica.
     public static var preferred: Self { Self() }
 }
 
 extension ReplicaSelector where Self == AdaptiveReplicaSelector {
-    /// Reads where the brokers say, unless another replica answers much more quickly.
+    /// Fetches from the preferred read replica, unless another replica is much faster.
     public static var adaptive: Self { Self() }
 }

@@ -1,13 +1,13 @@
 internal import Essentials
 internal import RPC
 
-/// What a failed call tells about trying again.
+/// Classifies a failure by whether and how to retry.
 enum FailureKind: Hashable, Sendable {
-    /// The answer will not change: report it.
+    /// Retrying cannot help.
     case permanent
-    /// The server may recover: the same call again, after a pause.
+    /// Retry at the same server after a backoff.
     case transient
-    /// This was the wrong server, or it is gone: look for the leader again first.
+    /// Refresh the metadata before retrying, because the server is the wrong one or is down.
     case wrongServer
 
     init(_ error: Failure) {
@@ -43,7 +43,7 @@ enum FailureKind: Hashable, Sendable {
 }
 
 extension Failure {
-    /// Whether there was no answer at all, so that the node or the network has failed.
+    /// Whether there was no response, because the node or the network failed.
     var isConnectionFailure: Bool {
         switch code {
         case nil: FailureKind(status) == .wrongServer
@@ -53,8 +53,7 @@ extension Failure {
         }
     }
 
-    /// Whether a write that failed with this error may have taken effect (P16: failing after the append means
-    /// outcome unknown).
+    /// Whether a write that failed with this error may have been applied (P16: it may have failed after the append).
     var leavesOutcomeUnknown: Bool {
         if isUnprocessed { return false }
         guard let code else {
@@ -70,7 +69,7 @@ extension Failure {
         switch code {
         case .requestTimedOut, .notEnoughReplicasAfterAppend, .networkException,
             .unknownServerError, .kafkaStorageError, .notLeaderOrFollower, .leaderNotAvailable:
-            // A leader that was replaced after it appended the records answers NOT_LEADER too.
+            // A leader that was replaced after the append also responds with NOT_LEADER_OR_FOLLOWER.
             return true
         default:
             return false

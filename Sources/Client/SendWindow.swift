@@ -1,39 +1,38 @@
 internal import Essentials
 internal import NIOCore
 
-/// The batches of one partition between the accumulator and their end, in order, and which to send next.
+/// Tracks the unacknowledged batches of one partition in order, and decides which to send next.
 ///
-/// A value without clock or network. Of numbered batches up to five are unanswered, as many as a broker
-/// remembers of a producer: of each that is sent again, alone, it can say where it is. A broker takes a batch
-/// only after the one before, so that requests which follow each other without waiting keep their order.
-/// Batches without numbers wait for the answer to those before them.
+/// This is a pure value without a clock or a network. With idempotence, up to five batches are in flight, which is as
+/// many as a broker remembers per producer; it can therefore return the offset of any one that is retried alone. A
+/// broker accepts batches only in sequence, so pipelined requests keep their order. Without idempotence, only one
+/// request is in flight.
 ///
-/// Batches that wait leave in one request, which brokers append, sync and replicate with much less work than one
-/// after the other. So once five are unanswered, and the partition is sent more than it takes at once, the next
-/// ones gather until all answers are there.
+/// Waiting batches are sent in one request, which is much cheaper to append, sync and replicate than several. Once the
+/// window is full, further batches therefore accumulate until all responses have arrived.
 ///
-/// Modes: *flowing*; *careful*, from the first failure on: what is under way comes to its end, and then the
-/// oldest batch goes alone. Once that is in the log the others flow again. It begins careful, since a new
-/// connection may let requests overtake each other. It is careful again after an idle time, since a broker that has
-/// forgotten the producer accepts any sequence, and would let the second batch overtake a refused first one.
+/// The modes are *pipelining* and *probing*. After a failure the window probes: it waits for the in-flight requests,
+/// sends the oldest batch alone, and resumes pipelining once that is appended. It starts in probing mode, because a new
+/// connection may reorder requests. It also probes after an idle period, because a broker that has expired the producer
+/// accepts any sequence, and would let the second batch overtake a rejected first one.
 ///
-/// **A batch that is lost for good** leaves a gap in the numbers, behind which brokers take nothing. If it is
-/// certain that neither it nor any behind it is in the log, these get its numbers. If not, they keep theirs:
-/// the batch may be there after all. A broker that then refuses the oldest batch, sent alone, proves the gap,
-/// and all that is left gets the numbers of a new epoch. As in Kafka (KIP-360), that can duplicate a batch if the
-/// one before it has timed out and the partition has since forgotten both, as after compaction.
+/// **A permanently failed batch** leaves a sequence gap, after which brokers accept nothing. If neither that batch nor
+/// any later one can be in the log, the later ones reuse its sequences. Otherwise they keep theirs, because the batch
+/// may have been written. If a broker then rejects the oldest batch, sent alone, the gap is confirmed and the remaining
+/// batches move to a new epoch. As in Kafka (KIP-360), this can duplicate a batch if its predecessor timed out and the
+/// partition has since lost the producer state of both, for example through compaction.
 struct SendWindow<Batch> {
-    /// As many batches as a broker remembers.
+    /// The number of batches that a broker remembers per producer.
     static var maxCount: Int { 5 }
-    /// A connection sends requests up to this size one after the other, and larger ones in turns.
+    /// The largest request that a connection sends without interleaving it with others.
     static var wholeRequestBytes: Int { 1 << 20 }
-    /// For so long a gap has to be seen before batches that may have been received before get other numbers.
+    /// How long a gap must persist before batches with an unknown outcome get new sequences.
     ///
-    /// A request that was given up may still lie in the broker's socket. A broker that has gone on answering for
-    /// this long has read it.
+    /// A cancelled request may still be in the broker's socket buffer. A broker that keeps responding for this long has
+    /// read it.
     static var proofOfGap: TimeAmount { .seconds(1) }
 
-    /// After this long without an acknowledgement the broker may have forgotten the producer.
+    /// The time without an acknowledgement after which the broker may have expired the producer.
     static var maxIdleTime: TimeAmount { .seconds(1) }
 
     struct Entry {
@@ -41,12 +40,12 @@ struct SendWindow<Batch> {
         let recordCount: Int
         let byteCount: Int
         let createdAt: NIODeadline
-        /// The number that it is sent with; `nil` before the first time, and for ever without numbers.
+        /// `nil` before the first attempt, and always without idempotence.
         fileprivate(set) var number: BatchNumber?
-        /// Some attempt ended without a clear answer, so the records may be in the log.
+        /// Whether an earlier attempt may have written the records.
         fileprivate(set) var isOutcomeUnknown = false
         fileprivate var state = State.waiting
-        /// It travels in a request of its own, to tell which batch of several a broker refuses.
+        /// Whether the batch needs its own request, to isolate which batch a broker rejects.
         fileprivate var goesAlone = false
 
         init(_ batch: Batch, recordCount: Int, byteCount: Int, createdAt: NIODeadline) {
@@ -56,7 +55,7 @@ struct SendWindow<Batch> {
             self.createdAt = createdAt
         }
 
-        /// It travels in several pieces, between which a smaller one could get ahead: nothing follows it.
+        /// Whether a smaller request could overtake this one, so that nothing may be pipelined behind it.
         fileprivate var mayBeOvertaken: Bool { byteCount > wholeRequestBytes }
 
         fileprivate var isWaiting: Bool { if case .waiting = state { true } else { false } }
@@ -67,7 +66,7 @@ struct SendWindow<Batch> {
     }
 
     fileprivate enum State {
-        /// To be sent, for the first time or again.
+        /// Waiting for the first attempt or a retry.
         case waiting
         case sent(request: Int)
         /// The batch's outcome, which is reported after those of all earlier batches.
@@ -76,51 +75,51 @@ struct SendWindow<Batch> {
 
     private enum Mode {
         case flowing
-        /// The request, if any, that shows whether the leader takes batches.
+        /// `probe` is the in-flight request, if any, that tests whether the leader accepts batches.
         case careful(probe: Int?)
     }
 
-    /// What became of a request.
+    /// The result of a request.
     enum Answer {
-        /// The offset of its first record; -1 if it is not known.
+        /// The base offset, or -1 if it is unknown.
         case appended(Int64)
-        /// Not now, but perhaps later; it may be in the log all the same if the outcome is unknown.
+        /// A retriable error.
         case refused(isOutcomeUnknown: Bool)
-        /// The broker misses a batch before this one, or does not know the producer.
+        /// The broker is missing an earlier batch, or does not know the producer.
         case outOfSequence
-        /// Never; if several batches travelled, the error may be that of one of them.
+        /// A permanent error, which may be caused by only one of the request's batches.
         case failed(MillraceError, mayConcernOneBatch: Bool)
     }
 
-    /// In order; the first is not over.
+    /// The batches, oldest first.
     var entries: [Entry] = []
-    /// Whether the batches that are here have numbers.
+    /// Whether the current batches have sequence numbers.
     private(set) var isNumbered = false
     private var mode = Mode.careful(probe: nil)
     private var requestsUnderWay = 0
     private var lastRequest = 0
     private var numbers = BatchNumbers()
-    /// What the log goes on with, unless a batch that may be in it is gone from here.
+    /// The sequence that the broker expects next; `nil` after a batch with an unknown outcome has been removed.
     private var logEnd: BatchNumber? = BatchNumber(epoch: 0, sequence: 0)
-    /// Since when a broker has said that something is missing before the oldest batch.
+    /// When a broker first reported a gap before the oldest batch.
     private var gapSeenAt: NIODeadline?
     private var acknowledgedAt = NIODeadline.distantPast
     private var isOutOfEpochs = false
-    /// There were as many batches as may be: the next ones leave together, when these are over.
+    /// Whether the window has been full, so that the next batches wait until it is empty.
     private var isSaturated = false
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// What may follow from the accumulator.
+    /// What the accumulator may add.
     var room: Accumulator.Room {
         if entries.isEmpty { return .anything }
         guard isNumbered, case .flowing = mode, !isSaturated else { return .nothing }
         return .fullBatches(Self.maxCount - entries.count)
     }
 
-    /// Adds batches behind the others.
+    /// Appends batches.
     ///
-    /// - Parameter isNumbered: whether there is a producer id; counts if the window is empty.
+    /// - Parameter isIdempotent: Whether there is a producer id. Takes effect only if the window is empty.
     mutating func append(_ new: some Collection<Entry>, isNumbered: Bool) {
         if entries.isEmpty {
             self.isNumbered = isNumbered && !isOutOfEpochs
@@ -144,7 +143,7 @@ struct SendWindow<Batch> {
         return entries.contains(where: \.isWaiting)
     }
 
-    /// The batches that leave now in one request, by their places among `entries`.
+    /// Starts the next request and returns its id and its range of `entries`.
     mutating func next() -> (request: Int, batches: Range<Int>)? {
         guard hasNext else { return nil }
         if requestsUnderWay == 0 { takeBackNumbers() }
@@ -162,7 +161,7 @@ struct SendWindow<Batch> {
         return (lastRequest, first..<end)
     }
 
-    /// The batches that travel with the first one.
+    /// Returns the exclusive end of the batches that can share a request with `first`.
     private func endOfRequest(from first: Int) -> Int {
         var end = first + 1
         var byteCount = entries[first].byteCount
@@ -177,12 +176,12 @@ struct SendWindow<Batch> {
 
     private func mayHaveCompany(_ entry: Entry) -> Bool {
         guard isNumbered else { return !entry.goesAlone }
-        // If it is in the log already, that is not where those that come with it will be.
+        // If the batch is already in the log, its offset would not be contiguous with those of the others.
         guard case .flowing = mode, !entry.isOutcomeUnknown else { return false }
         return !entry.goesAlone
     }
 
-    /// While nothing is under way, numbers of batches that are certainly not in the log are free again.
+    /// Reclaims the sequences of batches that are certainly not in the log, while nothing is in flight.
     private mutating func takeBackNumbers() {
         guard isNumbered, var end = logEnd else { return }
         for entry in entries {
@@ -198,12 +197,12 @@ struct SendWindow<Batch> {
         numbers.takeBack(to: end)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    /// Takes note of the answer to a request.
+    /// Applies the response to a request.
     ///
-    /// - Returns: whether it is a reason to pause before anything is sent again. What is refused only because a
-    ///   batch before it was is none.
+    /// - Returns: Whether to back off before retrying, which is false if the request failed only because an earlier one
+    ///   did.
     mutating func answered(_ request: Int, _ answer: Answer, now: NIODeadline) -> Bool {
         let batches = entries.indices.filter { entries[$0].request == request }
         guard !batches.isEmpty else { return false }
@@ -249,7 +248,7 @@ struct SendWindow<Batch> {
         }
     }
 
-    /// The oldest batch was sent alone, and the broker says that something is missing before it.
+    /// Handles a sequence gap that the broker reported for the oldest batch, sent alone.
     private mutating func noteGap(since start: NIODeadline, now: NIODeadline) {
         guard start + Self.proofOfGap <= now || !entries.contains(where: \.isOutcomeUnknown) else {
             gapSeenAt = start
@@ -258,11 +257,11 @@ struct SendWindow<Batch> {
         if let oldest = entries.first, oldest.isWaiting, oldest.isOutcomeUnknown, let logEnd,
             oldest.number == logEnd
         {
-            // Nothing is missing before it, so the broker may have this batch and no longer remember it, as after
-            // compaction. With new numbers it and the ones after it would be written twice.
+            // No earlier batch is missing, so the broker may have this batch without its producer state, for example
+            // after compaction. New sequences would write this batch and the following ones twice.
             let error = MillraceError(
                 .outOfOrderSequenceNumber,
-                "the partition no longer knows whether this batch was written",
+                "the partition has lost the producer state, so this batch may or may not be written",
                 isOutcomeUnknown: true)
             for index in entries.indices
             where entries[index].isWaiting && entries[index].isOutcomeUnknown {
@@ -273,14 +272,14 @@ struct SendWindow<Batch> {
         if numbers.beginEpoch() {
             logEnd = numbers.next
         } else {
-            // 32,767 gaps are behind this partition: it goes on as if nobody gave out producer ids.
+            // All 32,767 epochs are used up, so the partition continues without idempotence.
             isOutOfEpochs = true
             isNumbered = false
         }
         for index in entries.indices where entries[index].isWaiting { entries[index].number = nil }
     }
 
-    /// Takes no more answers to what is under way, which may or may not be in the log.
+    /// Requeues the in-flight batches with an unknown outcome, and ignores their responses.
     mutating func giveUpRequests() {
         for index in entries.indices {
             guard entries[index].request != nil else { continue }
@@ -291,9 +290,9 @@ struct SendWindow<Batch> {
         mode = .careful(probe: nil)
     }
 
-    // MARK: Ends
+    // MARK: Completion
 
-    /// Gives up the batches that are not under way and were made at `time` or before.
+    /// Fails the waiting batches that were created at or before `time`.
     mutating func fail(
         createdUpTo time: NIODeadline = .distantFuture, _ error: @autoclosure () -> MillraceError
     ) {
@@ -303,7 +302,7 @@ struct SendWindow<Batch> {
         }
     }
 
-    /// Takes out the oldest batches as far as they have come to their ends.
+    /// Removes and returns the completed batches at the front of the window.
     mutating func takeOver() -> [(entry: Entry, result: Result<Int64, MillraceError>)] {
         var over: [(entry: Entry, result: Result<Int64, MillraceError>)] = []
         for entry in entries {

@@ -17,17 +17,15 @@ extension TopicPartition: Comparable, CustomStringConvertible {
     public var description: String { "\(topic)-\(partition)" }
 }
 
-/// How far a group has read a partition.
+/// A group's offset in one partition.
 public struct GroupOffset: Sendable, Hashable {
     public var topic: String
     public var partition: Int32
-    /// The next record to be read: one more than the last that is done.
+    /// The next offset to consume: the last processed offset plus one.
     public var offset: Int64
-    /// The leader epoch of the last record that is done, if known.
-    ///
-    /// With it a consumer notices when that record has been lost and replaced.
+    /// The leader epoch of the last processed record, if known, which lets a consumer detect log truncation.
     public var leaderEpoch: Int32?
-    /// Any text, 4096 bytes at most unless the brokers are configured for more.
+    /// Arbitrary text, limited to 4096 bytes by default.
     public var metadata: String
 
     public init(
@@ -46,14 +44,14 @@ public struct GroupOffset: Sendable, Hashable {
     }
 }
 
-/// Records that a consumer could not read, because they had been deleted or were never there.
+/// A range of offsets that a consumer skipped, because the records were deleted or never existed.
 public struct OffsetGap: Sendable, Hashable {
     public var topic: String
     public var partition: Int32
-    /// Where reading would have gone on.
+    /// The offset that the consumer expected next.
     public var start: Int64
-    /// Where it does go on.
+    /// The offset at which the consumer resumed.
     ///
-    /// Smaller than `start` after the partition has lost records that had been read.
+    /// This is below `start` if the log was truncated below the consumer's position.
     public var end: Int64
 }

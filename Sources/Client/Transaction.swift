@@ -4,9 +4,9 @@ internal import Protocol
 internal import SwiftProtobuf
 internal import Synchronization
 
-/// What is done inside one transaction of a `TransactionalProducer`; of no use once its closure has ended.
+/// One transaction of a `TransactionalProducer`, valid only inside its closure.
 ///
-/// If any record fails, the transaction is aborted, whether anybody has waited for that record or not.
+/// If any record fails, the transaction is aborted, whether or not that record was awaited.
 public final class Transaction: Sendable {
     private final class Outcome: Sendable {
         let state = Mutex<(isEmpty: Bool, firstError: MillraceError?)>((true, nil))
@@ -18,7 +18,7 @@ public final class Transaction: Sendable {
 
     let token: TransactionToken
     private let core: ClientCore
-    /// Each transaction has an epoch of its own, in which sequences begin anew, and so a producer of its own.
+    /// A dedicated producer, because each transaction has its own epoch and restarts its sequences.
     private let producer: Producer
     private let outcome = Outcome()
 
@@ -39,23 +39,31 @@ public final class Transaction: Sendable {
         producer = try Producer(client: client, configuration: own, transaction: token)
     }
 
-    /// Adds a record, and waits only for room in the buffer: the commit waits for all records.
+    /// Adds a record, waiting only for buffer space; the commit waits for all records.
+    ///
+    /// - Throws: An error of `Producer.submit`, such as `MESSAGE_TOO_LARGE` or `UNKNOWN_TOPIC_OR_PARTITION`;
+    ///   `CLIENT_CLOSED` if the transaction has ended.
     @discardableResult
     public func submit(_ record: ProducerRecord) async throws(MillraceError) -> PendingRecord {
         try await producer.submit(record)
     }
 
-    /// Adds a record, and waits until it is written.
+    /// Adds a record and waits for its acknowledgement.
+    ///
+    /// - Throws: An error of `Producer.send`, or `INVALID_PRODUCER_EPOCH` or `PRODUCER_FENCED` if the transaction was
+    ///   aborted or the producer was fenced.
     @discardableResult
     public func send(_ record: ProducerRecord) async throws(MillraceError) -> RecordMetadata {
         try await producer.send(record)
     }
 
-    /// Has the consumer's group go on at these offsets if, and only if, the transaction commits.
+    /// Commits the offsets of the consumer's group as part of the transaction.
     ///
-    /// The consumer must not commit by itself (`autoCommitInterval` is `nil`). After an error let it leave the consumer's
-    /// loop: the next loop gets the same records again. Where the error `isOutcomeUnknown`, make a new consumer.
-    /// - Throws: `STALE_MEMBER_EPOCH` or `UNKNOWN_MEMBER_ID` if the consumer has lost partitions, which others read again.
+    /// The consumer's `autoCommitInterval` must be `nil`. Let an error propagate out of the consumer's loop, so that
+    /// the next loop receives the same records. If the error has `isOutcomeUnknown` set, create a new consumer.
+    /// - Throws: `STALE_MEMBER_EPOCH` or `UNKNOWN_MEMBER_ID` if the consumer has lost partitions, `INVALID_ARGUMENT` if
+    ///   it has no group or auto-commits, `INVALID_PRODUCER_EPOCH`, `PRODUCER_FENCED`, `NETWORK_EXCEPTION`,
+    ///   `CLIENT_CLOSED` or `CANCELLED`.
     public func commit(_ offsets: [GroupOffset], of consumer: Consumer) async throws(MillraceError)
     {
         guard let membership = consumer.membership else { throw Consumer.noGroup }
@@ -75,16 +83,16 @@ public final class Transaction: Sendable {
         }
     }
 
-    /// Nothing was written, so that no coordinator has heard of the transaction.
+    /// Whether nothing was written, so that the coordinator does not know the transaction.
     var isEmpty: Bool { outcome.state.withLock { $0.isEmpty } }
 
-    /// Waits for all records.
+    /// Flushes all records.
     ///
-    /// - Throws: why the first of them failed.
+    /// - Throws: The first error of any record.
     func finish() async throws(MillraceError) {
         await producer.close()
         guard let error = outcome.state.withLock({ $0.firstError }) else { return }
-        // Whether it was written does not matter: it is aborted.
+        // Clear `isOutcomeUnknown`, because the transaction is aborted either way.
         throw MillraceError(
             code: error.code, message: error.message, isRetriable: error.isRetriable)
     }
@@ -93,14 +101,14 @@ public final class Transaction: Sendable {
 }
 
 extension GroupMembership {
-    /// The request that commits these offsets in this member's name; on the client's loop.
+    /// Builds the member's commit request for these offsets; must be called on the client's event loop.
     fileprivate func transactionalCommit(of offsets: [GroupOffset]) -> Result<
         WireCommitOffsetsRequest, MillraceError
     > {
         guard configuration.autoCommitInterval == nil else {
             return .failure(
                 .invalidArgument(
-                    "set the consumer's autoCommitInterval to nil: transactions commit for it"))
+                    "set the consumer's autoCommitInterval to nil to commit in transactions"))
         }
         let names = offsets.map(\.topicPartition)
         let lost = takeLostWork().intersection(names).union(

@@ -3,7 +3,7 @@ internal import Protocol
 internal import SwiftProtobuf
 internal import Synchronization
 
-/// Names one transaction: with it any process can commit or abort that one, and no other.
+/// Identifies one transaction, so that any process can commit or abort it.
 public struct TransactionToken: Sendable, Hashable, Codable {
     public let transactionalID: String
     public let producerID: Int64
@@ -24,19 +24,19 @@ public struct TransactionToken: Sendable, Hashable, Codable {
     }
 }
 
-/// Writes records to any partitions, and commits offsets of groups, all together or not at all (KIP-98, KIP-890).
+/// Writes records to multiple partitions and commits group offsets atomically (KIP-98, KIP-890).
 ///
-/// Consumers with `Isolation.readCommitted` get the records of a transaction when it has committed, and never those of one
-/// that was aborted. One transaction runs at a time; for more, use producers with different ids.
+/// Consumers with `Isolation.readCommitted` receive only the records of committed transactions. A producer runs one
+/// transaction at a time; for concurrency, use producers with different transactional ids.
 ///
-/// The first transaction fences the producer that had the same id before, wherever it runs, and aborts what that one has
-/// left open. So give the id to the task, and not to the process: `billing-3`.
+/// The first transaction fences any previous producer with the same id and aborts its open transaction. The id should
+/// therefore identify the task rather than the process, such as `billing-3`.
 public final class TransactionalProducer: Sendable {
     private enum Standing {
-        /// The coordinator has to be asked for an epoch; by a producer that was this one before, if any.
+        /// A new epoch must be requested, passing the previous token if there is one.
         case unsure(TransactionToken?)
         case ready(TransactionToken)
-        /// A transaction runs, or is prepared; its token, once it has one.
+        /// A transaction is running or prepared, with its token once that is known.
         case busy(TransactionToken?)
     }
 
@@ -46,8 +46,11 @@ public final class TransactionalProducer: Sendable {
     private let configuration: ProducerConfiguration
     private let standing = Mutex(Standing.unsure(nil))
 
-    /// - Parameter timeout: a transaction that is open for longer is aborted, since readers wait for it.
-    /// - Throws: `INVALID_ARGUMENT` when the configuration contradicts itself, or turns off what transactions need.
+    /// Creates a transactional producer, without contacting the coordinator yet.
+    ///
+    /// - Parameter timeout: The time after which an open transaction is aborted, because it blocks consumers.
+    /// - Throws: `INVALID_ARGUMENT` if the id is empty, the timeout is below 1 ms, or the configuration is invalid or
+    ///   lacks `Acks.all` and `isIdempotent`.
     public init(
         client: MillraceClient, transactionalID: String, timeout: Duration = .seconds(60),
         configuration: ProducerConfiguration = .init()
@@ -63,10 +66,12 @@ public final class TransactionalProducer: Sendable {
         self.configuration = configuration
     }
 
-    /// Runs `body` in a transaction, which is committed if it returns and aborted if it throws.
+    /// Runs `body` in a transaction, which commits if `body` returns and aborts if it throws.
     ///
-    /// - Throws: what `body` throws, or why a record or the commit failed. Nothing of the transaction counts then, unless
-    ///   the error `isOutcomeUnknown`. After any error but `PRODUCER_FENCED` the next transaction may be tried.
+    /// After an error the transaction has had no effect, unless `isOutcomeUnknown` is set. The producer remains usable
+    /// after any error except `PRODUCER_FENCED`.
+    /// - Throws: The error of `body`, of the first failed record, or of `commit`. Also `INVALID_TRANSACTION_TIMEOUT`,
+    ///   `TRANSACTIONAL_ID_AUTHORIZATION_FAILED`, or `INVALID_ARGUMENT` if another transaction is running or prepared.
     public func transaction<Result>(_ body: (Transaction) async throws -> Result) async throws
         -> Result
     {
@@ -79,11 +84,12 @@ public final class TransactionalProducer: Sendable {
         return result
     }
 
-    /// The first half of a commit in two phases: runs `body`, and leaves the transaction open with all its records durable.
+    /// Runs `body` as the first phase of a two-phase commit, leaving the transaction open with durable records.
     ///
-    /// Store the token with your own state, and `commit` it within the timeout. After a crash a new producer does that
-    /// before its first transaction, which would abort this one.
-    /// - Returns: `nil` if `body` has written nothing, so that there is nothing to commit.
+    /// Store the token with your own state, and `commit` it within the timeout. After a crash, a new producer must
+    /// commit it before starting a transaction, which would abort this one.
+    /// - Returns: `nil` if `body` wrote nothing, so that there is nothing to commit.
+    /// - Throws: The same errors as `transaction`, such as the error of `body` or `PRODUCER_FENCED`.
     public func prepare(_ body: (Transaction) async throws -> Void) async throws
         -> TransactionToken?
     {
@@ -93,17 +99,25 @@ public final class TransactionalProducer: Sendable {
         return nil
     }
 
-    /// Commits a prepared transaction; once more does no harm, until the next one has ended or another producer has begun.
+    /// Commits a prepared transaction.
+    ///
+    /// This is safe to retry until the next transaction has ended or another producer has taken over.
+    /// - Throws: `INVALID_PRODUCER_EPOCH` if it timed out or an operator aborted it, or `INVALID_TXN_STATE` if it is
+    ///   unknown or aborted. All other errors, such as `PRODUCER_FENCED` or `NETWORK_EXCEPTION`, have
+    ///   `isOutcomeUnknown` set.
     public func commit(_ token: TransactionToken) async throws(MillraceError) {
         try await end(token, .commit)
     }
 
     /// Aborts a prepared transaction.
+    ///
+    /// - Throws: `INVALID_TXN_STATE` if it is unknown or committed, `INVALID_PRODUCER_EPOCH`, `PRODUCER_FENCED`,
+    ///   `NETWORK_EXCEPTION`, `CLIENT_CLOSED` or `CANCELLED`.
     public func abort(_ token: TransactionToken) async throws(MillraceError) {
         try await end(token, .abort)
     }
 
-    // MARK: One transaction
+    // MARK: Lifecycle
 
     private func run<Result>(_ body: (Transaction) async throws -> Result) async throws -> (
         Result, Transaction
@@ -118,12 +132,12 @@ public final class TransactionalProducer: Sendable {
             return (result, open)
         } catch {
             await transaction?.abandon()
-            // In a task of its own, since this one may be cancelled. If it fails, the next transaction aborts this one.
+            // Use a new task, because this one may be cancelled. If the abort fails, the next transaction aborts.
             let refusal = await Task { () -> MillraceError? in
                 do throws(MillraceError) { try await abort(token) } catch { return error }
                 return nil
             }.value
-            // A partition says only that the epoch is over.
+            // Prefer the coordinator's error, because a partition reports only an outdated epoch.
             if let refusal, refusal.code == .producerFenced, error is MillraceError {
                 throw refusal
             }
@@ -146,7 +160,7 @@ public final class TransactionalProducer: Sendable {
             return token
         case .busy:
             throw .invalidArgument(
-                "a transaction of this producer is running, or is prepared; end it first")
+                "this producer already has a running or prepared transaction; end it first")
         case .unsure(let earlier):
             var request = WireInitializeTransactionsRequest()
             request.transactionalID = transactionalID
@@ -181,7 +195,7 @@ public final class TransactionalProducer: Sendable {
             goOn(.ready(TransactionToken(try await client.core.callTransactions("End", request))))
         } catch {
             goOn(.unsure(token))
-            // The coordinator knows how the transaction has ended, until another producer has taken over.
+            // Only these errors prove that the transaction did not commit.
             let isCertain = [ErrorCode.invalidProducerEpoch, .invalidTransactionState].contains {
                 MillraceError.Code($0) == error.code
             }
@@ -191,7 +205,7 @@ public final class TransactionalProducer: Sendable {
 }
 
 extension ClientCore {
-    /// Calls a method of `millrace.v1.Transactions` at any broker, again while that may help.
+    /// Sends a `millrace.v1.Transactions` request to any broker, with retries.
     func callTransactions<Answer: Message & Sendable>(
         _ method: String, _ request: some Message & Sendable, timeout: Duration? = nil
     ) async throws(MillraceError) -> Answer {

@@ -5,7 +5,7 @@ internal import RPC
 internal import Records
 internal import SwiftProtobuf
 
-/// A produce request in pieces: a small head, then the batches' own buffers, never joined.
+/// Encodes a produce request as a small header followed by the batches' own buffers, without copying them.
 enum ProduceRequestCoding {
     static let path = MethodPath.produce
 
@@ -26,24 +26,24 @@ enum ProduceRequestCoding {
     }
 }
 
-/// A fetch answer whose batches are a view of the message they came in.
+/// A fetch response whose batches are a slice of the received message.
 struct FetchAnswer: Sendable {
     static let path = MethodPath.fetch
 
     var highWatermark: Offset?
     var logStartOffset: Offset?
     var leaderEpoch: LeaderEpoch?
-    /// No controller has confirmed the broker for a while.
+    /// Whether the broker has lost contact with the active controller.
     var isUnconfirmed = false
-    /// The broker to ask instead; there are no records then.
+    /// The preferred read replica, which is returned instead of records.
     var preferredReplica: NodeID?
     var batches = ByteBuffer()
-    /// Records of aborted transactions, which the reader does not get.
+    /// The aborted transactions, whose records are skipped.
     var aborted = AbortedRecords()
 
-    /// Reads the fields of a `FetchResponse`; unknown ones are skipped.
+    /// Decodes a `FetchResponse`, skipping unknown fields.
     ///
-    /// - Throws: `CORRUPT_MESSAGE` when the bytes are no protobuf message.
+    /// - Throws: `CORRUPT_MESSAGE` if the bytes are not a valid protobuf message.
     init(decoding message: ByteBuffer) throws(MillraceError) {
         var reader = ProtobufReader(message)
         while let field = reader.nextField() {
@@ -68,11 +68,11 @@ struct FetchAnswer: Sendable {
         }
         if reader.isMalformed {
             throw MillraceError(
-                .corruptMessage, "the broker's fetch answer is not a valid message")
+                .corruptMessage, "the broker's fetch response is not a valid message")
         }
     }
 
-    /// Adds an `AbortedTransaction`; fields that can't be read count as 0.
+    /// Adds an `AbortedTransaction`, treating unreadable fields as 0.
     private static func add(_ message: ByteBuffer, to aborted: inout AbortedRecords) {
         var reader = ProtobufReader(message)
         var values: [Int64] = [0, 0, 0]
@@ -92,7 +92,7 @@ extension ByteBuffer {
             let bytes: [UInt8] = try message.serializedBytes()
             return ByteBuffer(bytes: bytes)
         } catch {
-            throw Failure(.invalidRequest, "the request can't be encoded: \(error)")
+            throw Failure(.invalidRequest, "cannot encode the request: \(error)")
         }
     }
 
@@ -100,7 +100,7 @@ extension ByteBuffer {
         do {
             return try Answer(serializedBytes: Array(readableBytesView))
         } catch {
-            throw Failure(.corruptMessage, "the answer is not a valid message: \(error)")
+            throw Failure(.corruptMessage, "the response is not a valid message: \(error)")
         }
     }
 }

@@ -5,34 +5,35 @@ internal import Protocol
 internal import SwiftProtobuf
 internal import Synchronization
 
-/// A record that is a worker's until its lock runs out.
+/// A record that is locked for one share consumer until it is acknowledged or the lock expires.
 public struct AcquiredRecord: Sendable, Hashable {
     public var record: ConsumedRecord
-    /// 1 the first time.
+    /// 1 for the first delivery.
     public var deliveryCount: Int
-    /// For how long it is the worker's, from when it was handed out or renewed.
+    /// The duration of the acquisition lock, from the delivery or the last renewal.
     public var lockDuration: Duration
 }
 
-/// What a worker says of a record.
+/// The result of processing an acquired record (KIP-932).
 public enum Verdict: Sendable, Hashable {
-    /// It is done.
+    /// The record was processed successfully.
     case accept
-    /// It is to be delivered again, after the group's back-off or after this time; unless it has been too often.
+    /// The record is redelivered after this delay or the group's backoff, unless it has reached the delivery limit.
     case release(after: Duration? = nil, reason: String = "")
-    /// It can never be done, and goes to the group's dead-letter topic.
+    /// The record cannot be processed, and goes to the group's dead-letter topic.
     case reject(reason: String)
-    /// The worker needs more time: the lock begins anew.
+    /// Processing needs more time, so the acquisition lock is restarted.
     case renew
 }
 
-/// Takes records of topics as from a queue (a share group, KIP-932).
+/// A worker in a share group, which consumes topics as queues (KIP-932).
 ///
-/// Any number of workers share the same partitions, and each record is acknowledged by itself. One that is not comes again,
-/// at this worker or another. `Admin.configureQueue` says for how long, how often, and in which order. A record with the
-/// header `deliver-after` (milliseconds since 1970, in digits) is handed out no earlier.
+/// Any number of workers share the same partitions and acknowledge each record individually. An unacknowledged record
+/// is redelivered to any worker. `Admin.configureQueue` sets the lock duration, the delivery limit and key ordering. A
+/// record with the header `deliver-after` (decimal milliseconds since the Unix epoch) is not delivered before that
+/// time.
 public final class Worker: Sendable {
-    /// By which the group knows it.
+    /// The name that identifies this worker in its group.
     public let name: String
     private let client: MillraceClient
     private let group: String
@@ -40,9 +41,11 @@ public final class Worker: Sendable {
     private let startsAtEnd: Bool
     private let isClosed = Atomic(false)
 
+    /// Creates a share consumer.
+    ///
     /// - Parameters:
-    ///   - name: one that no other worker of the group has; a random one unless given.
-    ///   - startsAtEnd: a group that is new to a partition leaves out what is there, unless its settings say otherwise.
+    ///   - name: A name that is unique within the group; random by default.
+    ///   - startsAtEnd: Whether the group starts at the end of a new partition, unless its settings specify a start.
     public init(
         client: MillraceClient, group: String, topics: [String], name: String? = nil,
         startsAtEnd: Bool = false
@@ -56,7 +59,11 @@ public final class Worker: Sendable {
 
     private var core: ClientCore { client.core }
 
-    /// Locks the next records for this worker; returns none if there are none in time, which is 20 s at most.
+    /// Acquires the next records, or returns none after the timeout, which is limited to 20 s.
+    ///
+    /// - Throws: `UNKNOWN_TOPIC_OR_PARTITION`, `INVALID_REQUEST`, `TOPIC_AUTHORIZATION_FAILED`,
+    ///   `GROUP_AUTHORIZATION_FAILED`, `COORDINATOR_NOT_AVAILABLE`, `NETWORK_EXCEPTION`, `CLIENT_CLOSED` or
+    ///   `CANCELLED`.
     public func acquire(
         upTo count: Int = 1, within time: Duration = .seconds(5)
     ) async throws(MillraceError) -> [AcquiredRecord] {
@@ -67,7 +74,7 @@ public final class Worker: Sendable {
         request.maxRecords = Int32(clamping: count)
         request.maxWaitMs = Int32(clamping: wait.milliseconds)
         request.start = startsAtEnd ? .latest : .earliest
-        // A topic that is not there is said at once, and not waited for.
+        // Fail fast for an unknown topic instead of waiting for its records.
         for topic in topics { _ = try await core.topic(topic) }
         let answer: WireAcquireResponse = try await core.callQueues(
             "Acquire", request, waiting: wait)
@@ -78,18 +85,21 @@ public final class Worker: Sendable {
         }
     }
 
-    /// Says what has become of a record, and waits until that is durable.
+    /// Acknowledges a record and waits until that is durable.
     ///
-    /// - Throws: `INVALID_RECORD_STATE` if its lock has run out; or if a lost answer has made this the second time.
+    /// - Throws: `INVALID_RECORD_STATE` if the lock has expired, or if the request was retried after a lost response;
+    ///   or an error of `acknowledge(_:)`.
     public func acknowledge(_ record: AcquiredRecord, _ verdict: Verdict)
         async throws(MillraceError)
     {
         if let refusal = try await acknowledge([(record, verdict)]).first?.value { throw refusal }
     }
 
-    /// The same for many records in one call.
+    /// Acknowledges several records in one request.
     ///
-    /// - Returns: why verdicts did not count, by their places in the list; all others did.
+    /// - Returns: The errors of failed acknowledgements, by index. All others were applied.
+    /// - Throws: `INVALID_REQUEST`, `GROUP_AUTHORIZATION_FAILED`, `COORDINATOR_NOT_AVAILABLE`, `NETWORK_EXCEPTION`,
+    ///   `CLIENT_CLOSED` or `CANCELLED`.
     @discardableResult
     public func acknowledge(_ verdicts: [(AcquiredRecord, Verdict)]) async throws(MillraceError)
         -> [Int: MillraceError]
@@ -107,10 +117,13 @@ public final class Worker: Sendable {
         ) { first, _ in first }
     }
 
-    /// Hands one record after the other to `handler`, until the worker is closed or the task is cancelled.
+    /// Passes records to `handler` one at a time, until the consumer is closed or the task is cancelled.
     ///
-    /// Locks are renewed for as long as the handler takes. A record for which it throws is released.
-    /// - Parameter batch: so many are acquired, and acknowledged, at a time: more is faster, and leaves others less.
+    /// Locks are renewed while the handler runs. If it throws, the record is released.
+    /// - Parameter batchSize: The number of records to acquire and acknowledge together. A larger batch is faster, but
+    ///   spreads the work less evenly.
+    /// - Throws: An error of `acquire` or `acknowledge(_:)`, such as `UNKNOWN_TOPIC_OR_PARTITION` or
+    ///   `NETWORK_EXCEPTION`.
     public func forEach(
         batch: Int = 1, _ handler: (AcquiredRecord) async throws -> Verdict
     ) async throws(MillraceError) {
@@ -137,7 +150,7 @@ public final class Worker: Sendable {
                 }
             }
             renewal.cancel()
-            // In a task of its own: what is done is told also when this one has been cancelled.
+            // Use a new task, so that processed records are acknowledged even if this one is cancelled.
             let told = await Task { [verdicts] () -> Result<[Int: MillraceError], MillraceError> in
                 do throws(MillraceError) { return .success(try await acknowledge(verdicts)) } catch
                 { return .failure(error) }
@@ -146,13 +159,13 @@ public final class Worker: Sendable {
         }
     }
 
-    /// Releases all that the worker holds, so that others get it at once, and ends `forEach`.
+    /// Releases all acquired records for immediate redelivery, and ends `forEach`.
     public func close() async {
         isClosed.store(true, ordering: .relaxed)
         let request = WireAcknowledgeRequest.with {
             ($0.group, $0.worker, $0.leaves) = (group, name, true)
         }
-        // A failure is ignored, because the locks run out by themselves.
+        // Ignore a failure, because the locks expire anyway.
         let _: WireAcknowledgeResponse? = await Task { [core] in
             try? await core.callQueues("Acknowledge", request, timeout: .seconds(5))
         }.value
@@ -160,9 +173,9 @@ public final class Worker: Sendable {
 }
 
 extension ClientCore {
-    /// Calls a method of `millrace.v1.Queues` at any broker, again while that may help.
+    /// Sends a `millrace.v1.Queues` request to any broker, with retries.
     ///
-    /// - Parameter wait: how long the coordinator may keep the call waiting.
+    /// - Parameter wait: How long the coordinator may delay its response.
     func callQueues<Answer: Message & Sendable>(
         _ method: String, _ request: some Message & Sendable, waiting wait: Duration = .zero,
         timeout: Duration? = nil

@@ -99,7 +99,7 @@ extension ClusterTests {
                     let body = try await cluster.curl("Admin/DescribeHealth", "{}").body
                     let nodes = body["nodes"] as? [[String: Any]] ?? []
                     return (
-                        body["sentence"] as? String ?? "", nodes.map { $0["safeToStop"] as? Bool }
+                        body["summary"] as? String ?? "", nodes.map { $0["safeToStop"] as? Bool }
                     )
                 }
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")

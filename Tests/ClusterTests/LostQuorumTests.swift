@@ -37,7 +37,7 @@ extension ClusterTests {
                     #expect(status.errors.contains("\(id) at 127.0.0.1"), "\(status.errors)")
                 }
                 #expect(status.errors.contains("1 of 3 voters"), "\(status.errors)")
-                #expect(!status.errors.contains("no broker answers"), "\(status.errors)")
+                #expect(!status.errors.contains("no broker is reachable"), "\(status.errors)")
 
                 let json = try await cluster.attempt("quorum", "status", "--output", "json")
                 #expect(json.exitCode == 1)

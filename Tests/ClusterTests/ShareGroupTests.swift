@@ -140,7 +140,8 @@ extension ClusterTests {
                             withUnsafeCurrentTask { $0?.cancel() }
                         }
                         // example: a worker
-                        let worker = Worker(client: client, group: "mailers", topics: ["mails"])
+                        let worker = Worker(
+                            client: client, group: "mailers", topics: ["mails"])
                         try await worker.forEach { job in
                             guard job.record.value != nil else {
                                 return .reject(reason: "there is no text")

@@ -190,9 +190,9 @@ extension ClusterTests {
                 client: client, transactionalID: "billing-\(number)", timeout: .seconds(15))
             // example: consume, transform, produce
             var settings = ConsumerConfiguration()
-            (settings.isolation, settings.autoCommitInterval, settings.reset) = (
-                .readCommitted, nil, .earliest
-            )
+            settings.isolation = .readCommitted
+            settings.autoCommitInterval = nil
+            settings.reset = .earliest
             let consumer = try Consumer(
                 client: client, group: "billing", topics: ["orders"], configuration: settings)
             for try await orders in consumer {

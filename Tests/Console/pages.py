@@ -312,8 +312,8 @@ def queue(tab, cluster):
     cluster.produce("jobs", 0, jobs)
     cluster.call("Queues/Configure", group="mailers", settings={"deadLetterTopic": "failed-jobs", "lockMs": 3600000})
     assert [acquire(1) for _ in range(3)] == [[0], [1], [2]]
-    cluster.call("Queues/Acknowledge", group="mailers", worker="mailer-1", verdicts=[
-        {"topic": "jobs", "offset": 1, "verdict": "VERDICT_REJECT", "reason": "no such mailbox"}])
+    cluster.call("Queues/Acknowledge", group="mailers", worker="mailer-1", acknowledgements=[
+        {"topic": "jobs", "offset": 1, "type": "ACKNOWLEDGE_TYPE_REJECT", "reason": "no such mailbox"}])
 
     tab.open("groups", "mailers")
     tab.main.get_by_role("link", name="mailers").click()

@@ -22,7 +22,7 @@ internal import Testing
         #expect(accumulator.add("t", value: "b") == .accepted(wake: false))
         #expect(accumulator.add("t", value: "c") == .accepted(wake: false))
         #expect(accumulator.take() == nil)
-        #expect(accumulator.finish(first.lane))
+        #expect(accumulator.finish(first.queueID))
         let second = try #require(accumulator.take())
         #expect(try second.batches.map { try $0.values() } == [["b", "c"]])
     }
@@ -31,7 +31,7 @@ internal import Testing
         let accumulator = TestAccumulator(batchBytes: 100)
         accumulator.setPartitionCount(1, of: "t")
         accumulator.add("t", value: "x")
-        let lane = try #require(accumulator.take()).lane
+        let lane = try #require(accumulator.take()).queueID
         for value in ["a", "b", "c", "d", "e", "f"] { accumulator.add("t", value: value) }
         #expect(accumulator.finish(lane))
         let batches = try #require(accumulator.take()).batches
@@ -42,7 +42,7 @@ internal import Testing
         let accumulator = TestAccumulator(batchBytes: 60)
         accumulator.setPartitionCount(1, of: "t")
         accumulator.add("t", value: "x")
-        let lane = try #require(accumulator.take()).lane
+        let lane = try #require(accumulator.take()).queueID
         for value in ["a", "b", "c", "d", "e"] { accumulator.add("t", value: value) }
         #expect(accumulator.take() == nil)
         #expect(accumulator.setRoom(.fullBatches(1), of: lane))
@@ -59,7 +59,7 @@ internal import Testing
         let accumulator = TestAccumulator()
         accumulator.setPartitionCount(1, of: "t")
         accumulator.add("t", value: "x")
-        let lane = try #require(accumulator.take()).lane
+        let lane = try #require(accumulator.take()).queueID
         accumulator.add("t", value: "a")
         #expect(accumulator.finish(lane))
         #expect(!accumulator.setRoom(.nothing, of: lane))
@@ -72,7 +72,7 @@ internal import Testing
         let accumulator = TestAccumulator(batchBytes: 60, maxRequestBytes: 120)
         accumulator.setPartitionCount(1, of: "t")
         accumulator.add("t", value: "x")
-        let lane = try #require(accumulator.take()).lane
+        let lane = try #require(accumulator.take()).queueID
         for value in ["a", "b", "c", "d", "e", "f"] { accumulator.add("t", value: value) }
         #expect(accumulator.finish(lane))
         let first = try #require(accumulator.take())
@@ -154,7 +154,7 @@ internal import Testing
         for _ in 0..<6 { accumulator.add("t", value: "a") }
         var partitions: [Int32] = []
         while let taken = accumulator.take() {
-            partitions.append(taken.lane.partition)
+            partitions.append(taken.queueID.partition)
             #expect(try taken.batches.map { try $0.values().count } == [2])
         }
         #expect(partitions.sorted() == [0, 1, 2])
@@ -168,22 +168,22 @@ internal import Testing
         accumulator.add("t", partition: 0, value: "stuck")
         _ = try #require(accumulator.take())  // Under way, and never answered.
         for _ in 0..<2 { accumulator.add("t", value: "a") }
-        #expect(try #require(accumulator.take()).lane.partition == 1)
+        #expect(try #require(accumulator.take()).queueID.partition == 1)
     }
 
     @Test func keylessRecordsLeaveAPartitionWhoseLeaderIsSlow() throws {
         let accumulator = TestAccumulator()
         accumulator.setPartitionCount(2, of: "t")
         accumulator.add("t", value: "a")
-        let slow = try #require(accumulator.take()).lane
+        let slow = try #require(accumulator.take()).queueID
         accumulator.add("t", partition: slow.partition, value: "stuck")
         accumulator.setRoom(.nothing, of: slow, isSlow: true)
         for _ in 0..<3 {
             accumulator.add("t", value: "a")
             let taken = try #require(accumulator.take())
-            #expect(taken.lane != slow)
+            #expect(taken.queueID != slow)
             accumulator.release(taken)
-            accumulator.finish(taken.lane)
+            accumulator.finish(taken.queueID)
         }
     }
 
@@ -193,7 +193,7 @@ internal import Testing
         for _ in 0..<6 { accumulator.add("t", key: "same", value: "a") }
         var partitions: [Int32] = []
         while let taken = accumulator.take() {
-            partitions.append(taken.lane.partition)
+            partitions.append(taken.queueID.partition)
             #expect(taken.batches.map(\.recordCount) == [2])
         }
         #expect(partitions.sorted() == [0, 1, 2])
@@ -258,7 +258,7 @@ final class TestAccumulator {
 
     func take(
         now: NIODeadline = .testStart
-    ) -> (lane: Accumulator.Lane, batches: [Accumulator.Batch])? {
+    ) -> (queueID: Accumulator.Lane, batches: [Accumulator.Batch])? {
         accumulator.takeReady(now: now)
     }
 
@@ -273,10 +273,10 @@ final class TestAccumulator {
         accumulator.setRoom(room, of: lane, isSlow: isSlow, now: .testStart)
     }
 
-    func release(_ taken: (lane: Accumulator.Lane, batches: [Accumulator.Batch])) {
+    func release(_ taken: (queueID: Accumulator.Lane, batches: [Accumulator.Batch])) {
         for batch in taken.batches {
             accumulator.release(
-                bytes: batch.bytes, generation: batch.generation, of: taken.lane)
+                bytes: batch.bytes, generation: batch.generation, of: taken.queueID)
         }
     }
 

@@ -22,7 +22,7 @@ internal import Testing
         accumulator.setPartitionCount(7, of: "t")
         let lanes = (0..<20).map { _ in
             accumulator.add("t", key: "k", value: "v")
-            return accumulator.take()?.lane.partition
+            return accumulator.take()?.queueID.partition
         }
         #expect(Set(lanes.compactMap { $0 }).count == 1)
     }

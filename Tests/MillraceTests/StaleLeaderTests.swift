@@ -69,7 +69,7 @@ internal import Testing
                 try await Self.readToEnd(client, timeout: .milliseconds(500))
             }
             #expect(error?.code == "LEADER_NOT_AVAILABLE")
-            #expect(error?.message.contains("may have newer records elsewhere") == true)
+            #expect(error?.message.contains("may have newer records on another broker") == true)
         }
     }
 

@@ -41,7 +41,7 @@ const modes = {
 
 export function accessPage(page) {
   const access = page.poll(
-    async () => ({ rules: [], credentials: [], roles: [], quotas: [], ...(await page.call("Access/DescribeAccess")) }),
+    async () => ({ acls: [], credentials: [], roles: [], quotas: [], ...(await page.call("Access/DescribeAccess")) }),
     10000,
   );
   const denials = page.poll(async () => (await page.call("Access/DescribeDenials")).denials ?? [], 5000);
@@ -83,7 +83,7 @@ export function accessPage(page) {
       ),
     ),
     when(access, (found) => [
-      card("Rules", found.rules.length > 0 && filterBox(page, "Filter rules"), ruleTable(page, found.rules)),
+      card("Rules", found.acls.length > 0 && filterBox(page, "Filter rules"), ruleTable(page, found.acls)),
       card(
         "Denied lately",
         h("span.small.faint", "at this broker"),

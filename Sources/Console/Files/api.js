@@ -29,13 +29,13 @@ export const session = {
 
 const announce = (name) => session.events.dispatchEvent(new Event(name));
 
-export const isSignedIn = () => Boolean(session.caller?.proof);
-export const canSignIn = () => !isSignedIn() && Boolean(session.caller?.signIn?.length);
+export const isSignedIn = () => Boolean(session.caller?.authenticatedBy);
+export const canSignIn = () => !isSignedIn() && Boolean(session.caller?.authenticationMethods?.length);
 
 /** Where no rules are enforced there may be no users, so a switch stands in for signing in. */
 export function canUnlock() {
   const { caller } = session;
-  return Boolean(caller) && !isSignedIn() && !caller.mustSignIn && caller.authorization !== "enforce";
+  return Boolean(caller) && !isSignedIn() && !caller.authenticationRequired && caller.authorization !== "enforce";
 }
 
 export const mayChange = () => isSignedIn() || (canUnlock() && session.isUnlocked);
@@ -169,7 +169,7 @@ const isSecure = location.protocol === "https:";
 
 function connectionOptions() {
   const bootstrap = `${location.hostname}:${location.port || (isSecure ? 443 : 80)}`;
-  const proof = session.caller?.proof;
+  const proof = session.caller?.authenticatedBy;
   return {
     bootstrap: !["127.0.0.1:9092", "localhost:9092"].includes(bootstrap) && bootstrap,
     tls: isSecure,
@@ -201,7 +201,7 @@ export function command(name, operands = [], options = {}) {
 
 /** The same call for curl. It never holds a password or a token. */
 export function curl(method, request) {
-  const { proof, user } = session.caller ?? {};
+  const { authenticatedBy: proof, user } = session.caller ?? {};
   const credentials = { password: `-u ${quoted(user)} `, token: '-H "authorization: Bearer $TOKEN" ' }[proof] ?? "";
   const url = new URL(`../millrace.v1.${method}`, location.href).href;
   const body = quoted(visible(JSON.stringify(request)));

@@ -133,7 +133,7 @@ export function openSignIn() {
 export function signInForm(redraw, done) {
   let error,
     wantsToken = false;
-  const offers = (way) => session.caller?.signIn?.includes(way);
+  const offers = (way) => session.caller?.authenticationMethods?.includes(way);
 
   async function submit(event) {
     event.preventDefault();

@@ -109,7 +109,7 @@ function verdict({ value, error }) {
     headline = error.isDenied ? "You have no right to see how the cluster is" : "The state of the cluster is not known";
     rest = error.message;
   } else if (value) {
-    [, headline, rest = ""] = value.sentence.match(/^(.*?)(?:: (.*))?$/s);
+    [, headline, rest = ""] = value.summary.match(/^(.*?)(?:: (.*))?$/s);
     if (value.healthy) tone = value.underReplicated > 0 ? "warn" : "good";
     else tone = value.offline > 0 || value.underMinIsr > 0 ? "bad" : "warn";
   }
@@ -165,8 +165,8 @@ function changeList(page, { changes, wanted, hasOlder }) {
             : change.node !== undefined && ["nodes"];
         return h(
           "li",
-          { key: change.offset, class: change.isTrouble ? "bad" : "plain" },
-          h("div", about ? h("a", { href: address(about) }, change.sentence) : change.sentence),
+          { key: change.offset, class: change.isProblem ? "bad" : "plain" },
+          h("div", about ? h("a", { href: address(about) }, change.message) : change.message),
           h(
             "time.small.faint",
             { datetime: instant(change.timestamp), title: `Offset ${change.offset} of the metadata log` },

@@ -152,7 +152,7 @@ function open() {
   const pattern = path.map((part, index) => (index ? "*" : part)).join("/");
   let [, section, start] = routes.find(([route]) => route === pattern) ?? [null, null, missingPage];
   if (!session.caller) start = connectingPage;
-  else if (session.caller.mustSignIn) start = signInPage;
+  else if (session.caller.authenticationRequired) start = signInPage;
 
   let title;
   for (const entry of document.querySelectorAll("nav [data-section]")) {
@@ -186,7 +186,7 @@ function drawSession() {
       session.authorization && button("Sign out", signOut, "small"),
     ];
   }
-  if (session.caller.mustSignIn) return null;
+  if (session.caller.authenticationRequired) return null;
   return [
     h("div", mayChange() ? badge("warn", "Changes allowed") : badge("plain", "Read-only")),
     mayChange() ? button("Make read-only", () => unlock(false), "small") : permissionButton(),
@@ -222,7 +222,7 @@ function drawFrame() {
 }
 
 async function learnBrokers() {
-  if (!session.caller || session.caller.mustSignIn) return;
+  if (!session.caller || session.caller.authenticationRequired) return;
   const answer = await call("Broker/Metadata", { brokersOnly: true }).catch(() => undefined);
   session.brokers = answer?.brokers ?? session.brokers;
 }

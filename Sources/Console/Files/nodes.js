@@ -16,7 +16,7 @@ export function nodesPage(page) {
     health.error ? undefined : health.value?.find((node) => node.id === id && node.role === role);
 
   return () => [
-    heading("Nodes", { below: load.value?.balancing ?? "\u00a0" }),
+    heading("Nodes", { below: load.value?.balancerStatus ?? "\u00a0" }),
     when(own, ({ brokers = [], quorum: view }) => [
       h(
         "div.stack",
@@ -70,7 +70,7 @@ function brokerCard(page, broker, node, load) {
       : broker.fenced
         ? badge("bad", "fenced")
         : badge("good", "serving");
-  const known = (format, value) => (isDown || load?.heardMs === undefined ? "–" : format(value));
+  const known = (format, value) => (isDown || load?.reportAgeMs === undefined ? "–" : format(value));
   const details = [`${broker.host}:${broker.port}`, broker.rack && `rack ${broker.rack}`, node?.version];
   return h(
     "section.card.broker",

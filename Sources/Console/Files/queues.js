@@ -57,7 +57,7 @@ async function describeQueue(page, group) {
       isolation: "ISOLATION_READ_COMMITTED",
     };
     const end = await page.call("Broker/ListOffsets", request).catch(() => undefined);
-    state.heldCount = sum(state.held ?? [], (held) => held.count);
+    state.heldCount = sum(state.acquired ?? [], (held) => held.count);
     if (end)
       state.waiting = Math.max(0, end.offset - number(state.nextOffset)) + number(state.unfinished) - state.heldCount;
   });
@@ -136,8 +136,8 @@ export function queuePage(page, group) {
       figures(
         ["Waiting", isKnown ? total("waiting") : undefined, `${total("delayed")} of them for their time`],
         ["Held", total("heldCount"), `by ${plural(workers.length, "worker")}`],
-        ["Given up", total("givenUp"), "rejected, or tried too often"],
-        ["Missed", total("missed"), "deleted before they were done"],
+        ["Given up", total("discarded"), "rejected, or tried too often"],
+        ["Missed", total("expired"), "deleted before they were done"],
       ),
       ...blocked.map(({ topic, partition, message }) =>
         h("p", badge("bad", "Blocked"), ` ${topic}-${partition}: ${message}`),
@@ -178,13 +178,13 @@ const recordLink = ({ topic, partition, offset }) =>
   link(["records", topic, partition, offset], topic, faint(` · ${partition}:${offset}`));
 
 function heldTable(page, partitions) {
-  const all = partitions.flatMap(({ topic, partition, held = [] }) =>
-    held.map((run) => ({ topic, partition, ...run })),
+  const all = partitions.flatMap(({ topic, partition, acquired = [] }) =>
+    acquired.map((run) => ({ topic, partition, ...run })),
   );
   if (all.length === 0) return h("p.faint", "No worker holds a record now.");
   const { rows, pager } = paged(
     page,
-    all.sort((a, b) => a.since - b.since),
+    all.sort((a, b) => a.acquiredAt - b.acquiredAt),
     "held",
     10,
   );
@@ -194,7 +194,7 @@ function heldTable(page, partitions) {
         ["Record", (held) => [recordLink(held), held.count > 1 && faint(` and ${count(held.count - 1)} more`)], "name"],
         ["Worker", ({ worker }) => worker, "text"],
         ["Delivery", ({ deliveryCount }) => deliveryCount, "number optional"],
-        ["Taken", ({ since }) => ago(since), "number"],
+        ["Taken", ({ acquiredAt }) => ago(acquiredAt), "number"],
       ],
       rows,
       ({ topic, partition, offset }) => `${topic}/${partition}/${offset}`,
@@ -248,7 +248,7 @@ function partitionTable(page, partitions) {
         ["Done below", ({ startOffset }) => startOffset, "number optional"],
         ["Waiting", ({ waiting }) => (waiting === undefined ? "–" : count(waiting)), "number"],
         ["Held", ({ heldCount }) => count(heldCount), "number"],
-        ["Given up", ({ givenUp }) => count(givenUp), "number"],
+        ["Given up", ({ discarded }) => count(discarded), "number"],
       ],
       rows,
       ({ topic, partition }) => `${topic}/${partition}`,

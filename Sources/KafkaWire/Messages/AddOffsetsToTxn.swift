@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Names a group whose offsets a transaction is about to commit.
+    /// Adds a consumer group's offsets to a transaction.
     package enum AddOffsetsToTxn: KafkaAPI {
         package static let key: Int16 = 25
         package static let versions: ClosedRange<Int16> = 0...4

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Names partitions that a transaction is about to write to.
+    /// Adds partitions to a transaction.
     package enum AddPartitionsToTxn: KafkaAPI {
         package static let key: Int16 = 24
         package static let versions: ClosedRange<Int16> = 0...3

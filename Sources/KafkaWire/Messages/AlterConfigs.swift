@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Replaces all settings of topics and brokers.
+    /// Replaces all configs of topics and brokers.
     package enum AlterConfigs: KafkaAPI {
         package static let key: Int16 = 33
         package static let versions: ClosedRange<Int16> = 0...2

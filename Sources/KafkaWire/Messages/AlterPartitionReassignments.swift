@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Gives partitions other brokers.
+    /// Starts or cancels partition reassignments.
     package enum AlterPartitionReassignments: KafkaAPI {
         package static let key: Int16 = 45
         package static let versions: ClosedRange<Int16> = 0...0

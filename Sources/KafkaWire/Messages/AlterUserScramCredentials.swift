@@ -1,11 +1,11 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 package import NIOCore
 
 extension Kafka {
-    /// Sets and removes the passwords of users.
+    /// Sets and deletes SCRAM credentials.
     package enum AlterUserScramCredentials: KafkaAPI {
         package static let key: Int16 = 51
         package static let versions: ClosedRange<Int16> = 0...0

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Tells which APIs the broker serves, in which versions, and which features the cluster has.
+    /// Returns the supported API versions and the cluster's features.
     package enum ApiVersions: KafkaAPI {
         package static let key: Int16 = 18
         package static let versions: ClosedRange<Int16> = 0...4

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Describes consumer groups of the newer protocol.
+    /// Describes consumer groups that use the KIP-848 protocol.
     package enum ConsumerGroupDescribe: KafkaAPI {
         package static let key: Int16 = 69
         package static let versions: ClosedRange<Int16> = 0...1

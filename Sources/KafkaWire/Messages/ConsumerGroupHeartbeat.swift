@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Joins, keeps up and leaves a consumer group of the newer protocol (KIP-848).
+    /// Joins, maintains or leaves a consumer group with the KIP-848 protocol.
     package enum ConsumerGroupHeartbeat: KafkaAPI {
         package static let key: Int16 = 68
         package static let versions: ClosedRange<Int16> = 0...1
@@ -13,9 +13,9 @@ extension Kafka {
         package struct Request: KafkaStruct {
             package var groupID: String
             package var memberID: String
-            /// 0 joins, -1 leaves, and -2 leaves for a while.
+            /// 0 to join, -1 to leave, and -2 for a static member to leave temporarily.
             package var memberEpoch: Int32
-            /// From here on null means "as before".
+            /// In this and the following fields, null means unchanged.
             package var instanceID: String?
             package var rackID: String?
             package var rebalanceTimeoutMilliseconds: Int32
@@ -113,7 +113,7 @@ extension Kafka {
             package var memberID: String?
             package var memberEpoch: Int32
             package var heartbeatIntervalMilliseconds: Int32
-            /// Null if it has not changed.
+            /// Null if unchanged.
             package var assignment: Assignment?
 
             package init(

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Gives topics more partitions.
+    /// Increases the partition count of topics.
     package enum CreatePartitions: KafkaAPI {
         package static let key: Int16 = 37
         package static let versions: ClosedRange<Int16> = 0...3

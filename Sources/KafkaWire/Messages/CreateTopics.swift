@@ -1,5 +1,5 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
@@ -42,7 +42,7 @@ extension Kafka {
 
             package struct Topic: KafkaStruct {
                 package var name: String
-                /// -1 for the default of the cluster, as of the replication factor.
+                /// -1 selects the cluster's default, as it does for the replication factor.
                 package var partitionCount: Int32
                 package var replicationFactor: Int16
                 package var assignments: [Assignment]

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Deletes the access rules that match filters.
+    /// Deletes the ACLs that match filters.
     package enum DeleteAcls: KafkaAPI {
         package static let key: Int16 = 31
         package static let versions: ClosedRange<Int16> = 1...3

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Moves the start of partitions, so that older records are deleted.
+    /// Advances the log start offset of partitions, which deletes older records.
     package enum DeleteRecords: KafkaAPI {
         package static let key: Int16 = 21
         package static let versions: ClosedRange<Int16> = 0...2

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Lists access rules.
+    /// Lists ACLs.
     package enum DescribeAcls: KafkaAPI {
         package static let key: Int16 = 29
         package static let versions: ClosedRange<Int16> = 1...3

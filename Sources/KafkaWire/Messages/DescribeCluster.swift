@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Shows the brokers of the cluster, or its controllers.
+    /// Returns the cluster's brokers or controllers.
     package enum DescribeCluster: KafkaAPI {
         package static let key: Int16 = 60
         package static let versions: ClosedRange<Int16> = 0...2

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Shows the settings of topics and brokers.
+    /// Returns the configs of topics and brokers.
     package enum DescribeConfigs: KafkaAPI {
         package static let key: Int16 = 32
         package static let versions: ClosedRange<Int16> = 1...4

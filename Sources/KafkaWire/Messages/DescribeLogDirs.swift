@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Shows what is in the log directories of a broker.
+    /// Describes the log directories of a broker.
     package enum DescribeLogDirs: KafkaAPI {
         package static let key: Int16 = 35
         package static let versions: ClosedRange<Int16> = 1...4

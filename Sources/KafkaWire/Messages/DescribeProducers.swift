@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Shows who writes to partitions with a producer id.
+    /// Returns the producer state of partitions.
     package enum DescribeProducers: KafkaAPI {
         package static let key: Int16 = 61
         package static let versions: ClosedRange<Int16> = 0...0

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Shows the controllers and how far each has got.
+    /// Describes the metadata quorum and the progress of its replicas.
     package enum DescribeQuorum: KafkaAPI {
         package static let key: Int16 = 55
         package static let versions: ClosedRange<Int16> = 0...2

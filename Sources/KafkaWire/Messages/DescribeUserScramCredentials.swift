@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Tells which users have a password.
+    /// Lists the users that have SCRAM credentials.
     package enum DescribeUserScramCredentials: KafkaAPI {
         package static let key: Int16 = 50
         package static let versions: ClosedRange<Int16> = 0...0

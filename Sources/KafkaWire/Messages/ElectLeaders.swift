@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Has partitions elect their preferred leaders, or unclean ones.
+    /// Triggers preferred or unclean leader elections.
     package enum ElectLeaders: KafkaAPI {
         package static let key: Int16 = 43
         package static let versions: ClosedRange<Int16> = 0...2

@@ -1,11 +1,11 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 package import NIOCore
 
 extension Kafka {
-    /// Reads record batches from partitions, and waits for them.
+    /// Fetches record batches from partitions, waiting for them if necessary.
     package enum Fetch: KafkaAPI {
         package static let key: Int16 = 1
         package static let versions: ClosedRange<Int16> = 4...17
@@ -16,9 +16,9 @@ extension Kafka {
             package var maxWaitMilliseconds: Int32
             package var minBytes: Int32
             package var maxBytes: Int32
-            /// 0: all that is committed; 1: nothing of transactions that are open or aborted.
+            /// 0 for read_uncommitted, 1 for read_committed.
             package var isolationLevel: Int8
-            /// Sessions let a client name only the partitions that changed (KIP-227); 0 for none.
+            /// The incremental fetch session (KIP-227); 0 for none.
             package var sessionID: Int32
             package var sessionEpoch: Int32
             package var topics: [Topic]

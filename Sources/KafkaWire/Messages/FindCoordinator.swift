@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Names the broker that coordinates a group or a transaction.
+    /// Returns the coordinator of a group or a transaction.
     package enum FindCoordinator: KafkaAPI {
         package static let key: Int16 = 10
         package static let versions: ClosedRange<Int16> = 0...6

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Says that a member of a classic group is alive.
+    /// Keeps the session of a classic group's member alive.
     package enum Heartbeat: KafkaAPI {
         package static let key: Int16 = 12
         package static let versions: ClosedRange<Int16> = 0...4

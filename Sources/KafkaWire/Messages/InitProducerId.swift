@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Gives a producer the id by which its batches are told apart.
+    /// Allocates a producer id and epoch for idempotent or transactional writes.
     package enum InitProducerId: KafkaAPI {
         package static let key: Int16 = 22
         package static let versions: ClosedRange<Int16> = 0...5

@@ -1,11 +1,11 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 package import NIOCore
 
 extension Kafka {
-    /// Enters a classic consumer group, and waits for the others.
+    /// Joins a classic consumer group and waits for the other members.
     package enum JoinGroup: KafkaAPI {
         package static let key: Int16 = 11
         package static let versions: ClosedRange<Int16> = 0...9

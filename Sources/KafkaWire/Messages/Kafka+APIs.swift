@@ -1,8 +1,8 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 extension Kafka {
-    /// All of them, by key.
+    /// All APIs, sorted by key.
     package static let apis: [any KafkaAPI.Type] = [
         Produce.self,
         Fetch.self,

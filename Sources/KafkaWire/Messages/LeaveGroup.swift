@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Takes members out of a classic group.
+    /// Removes members from a classic group.
     package enum LeaveGroup: KafkaAPI {
         package static let key: Int16 = 13
         package static let versions: ClosedRange<Int16> = 0...5

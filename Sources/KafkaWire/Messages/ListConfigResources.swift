@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Lists what has settings of its own.
+    /// Lists the resources that have configs.
     package enum ListConfigResources: KafkaAPI {
         package static let key: Int16 = 74
         package static let versions: ClosedRange<Int16> = 0...1

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Finds offsets by time, and where partitions begin and end.
+    /// Looks up offsets by timestamp, and the start and end offsets of partitions.
     package enum ListOffsets: KafkaAPI {
         package static let key: Int16 = 2
         package static let versions: ClosedRange<Int16> = 1...10
@@ -75,7 +75,7 @@ extension Kafka {
                 package struct Partition: KafkaStruct {
                     package var partition: Int32
                     package var currentLeaderEpoch: Int32
-                    /// Milliseconds since 1970, or below 0 a place: -1 the end, -2 the start, -3 the record with the latest time.
+                    /// Milliseconds since the Unix epoch, or -1 for latest, -2 for earliest, -3 for the largest timestamp.
                     package var timestamp: Int64
 
                     package init(

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Lists the partitions that are on their way to other brokers.
+    /// Lists the partition reassignments in progress.
     package enum ListPartitionReassignments: KafkaAPI {
         package static let key: Int16 = 46
         package static let versions: ClosedRange<Int16> = 0...0

@@ -1,17 +1,17 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Tells where topics and brokers are.
+    /// Returns the brokers, and the partitions and leaders of topics.
     package enum Metadata: KafkaAPI {
         package static let key: Int16 = 3
         package static let versions: ClosedRange<Int16> = 0...13
         package static let firstFlexibleVersion: Int16 = 9
 
         package struct Request: KafkaStruct {
-            /// Null asks for all topics; in version 0 an empty list does.
+            /// Null requests all topics, as does an empty array in version 0.
             package var topics: [Topic]?
             package var allowAutoTopicCreation: Bool
             package var includeClusterAuthorizedOperations: Bool
@@ -173,7 +173,7 @@ extension Kafka {
                 package var topicID: UniqueID
                 package var isInternal: Bool
                 package var partitions: [Partition]
-                /// A bit for each operation of access rules that the client may do; the default if it did not ask.
+                /// A bit set of the ACL operations that the client may perform; the default if not requested.
                 package var topicAuthorizedOperations: Int32
 
                 package init(

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Writes down how far a consumer group has read.
+    /// Commits a consumer group's offsets.
     package enum OffsetCommit: KafkaAPI {
         package static let key: Int16 = 8
         package static let versions: ClosedRange<Int16> = 2...10
@@ -12,7 +12,7 @@ extension Kafka {
 
         package struct Request: KafkaStruct {
             package var groupID: String
-            /// Of classic groups the generation.
+            /// The member epoch, or the generation of a classic group.
             package var memberEpoch: Int32
             package var memberID: String
             package var groupInstanceID: String?

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Tells how far consumer groups have read.
+    /// Returns the committed offsets of consumer groups.
     package enum OffsetFetch: KafkaAPI {
         package static let key: Int16 = 9
         package static let versions: ClosedRange<Int16> = 1...10
@@ -12,7 +12,7 @@ extension Kafka {
 
         package struct Request: KafkaStruct {
             package var groupID: String
-            /// Null asks for all partitions of which the group has offsets.
+            /// Null requests all partitions with a committed offset.
             package var topics: [Topic]?
             package var groups: [Group]
             package var requireStable: Bool

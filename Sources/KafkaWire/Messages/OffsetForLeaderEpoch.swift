@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Tells where the records of a leader epoch end, so that a consumer notices truncation.
+    /// Returns the end offset of a leader epoch, for truncation detection.
     package enum OffsetForLeaderEpoch: KafkaAPI {
         package static let key: Int16 = 23
         package static let versions: ClosedRange<Int16> = 2...4

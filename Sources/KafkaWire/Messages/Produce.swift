@@ -1,5 +1,5 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 package import NIOCore
@@ -13,7 +13,7 @@ extension Kafka {
 
         package struct Request: KafkaStruct {
             package var transactionalID: String?
-            /// 0, 1 or -1 for all; for 0 there is no response.
+            /// 0, 1, or -1 for all; with 0 there is no response.
             package var acks: Int16
             package var timeoutMilliseconds: Int32
             package var topics: [Topic]
@@ -185,13 +185,13 @@ extension Kafka {
                     package var partition: Int32
                     package var error: ErrorCode?
                     package var baseOffset: Int64
-                    /// Milliseconds since 1970 if the topic has `LogAppendTime`, else -1.
+                    /// Milliseconds since the Unix epoch if the topic uses `LogAppendTime`, otherwise -1.
                     package var logAppendTime: Int64
                     package var logStartOffset: Int64
-                    /// Those records because of which the batch was refused.
+                    /// The records that caused the batch to be rejected.
                     package var recordErrors: [RecordError]
                     package var errorMessage: String?
-                    /// Said with errors that come of a leader that has changed (KIP-951), with its address in `nodeEndpoints`.
+                    /// The leader hint after a leader change (KIP-951), whose address is in `nodeEndpoints`.
                     package var currentLeader: Leader
 
                     package init(

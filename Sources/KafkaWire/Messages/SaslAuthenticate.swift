@@ -1,11 +1,11 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 package import NIOCore
 
 extension Kafka {
-    /// Carries the messages by which a client proves who it is.
+    /// Carries the SASL authentication exchange.
     package enum SaslAuthenticate: KafkaAPI {
         package static let key: Int16 = 36
         package static let versions: ClosedRange<Int16> = 0...2

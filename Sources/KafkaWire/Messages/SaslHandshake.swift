@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Chooses the mechanism by which a client proves who it is.
+    /// Selects the SASL mechanism.
     package enum SaslHandshake: KafkaAPI {
         package static let key: Int16 = 17
         package static let versions: ClosedRange<Int16> = 0...1

@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Says what has become of records that a worker of a share group has acquired.
+    /// Acknowledges records that a share consumer has acquired.
     package enum ShareAcknowledge: KafkaAPI {
         package static let key: Int16 = 79
         package static let versions: ClosedRange<Int16> = 1...2

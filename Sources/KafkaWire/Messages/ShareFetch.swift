@@ -1,11 +1,11 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 package import NIOCore
 
 extension Kafka {
-    /// Acquires records for a worker of a share group, after acknowledging earlier ones.
+    /// Acknowledges earlier records and acquires new ones for a share consumer.
     package enum ShareFetch: KafkaAPI {
         package static let key: Int16 = 78
         package static let versions: ClosedRange<Int16> = 1...2

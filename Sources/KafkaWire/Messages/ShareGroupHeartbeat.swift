@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Keeps a worker in a share group, and tells it of the partitions (KIP-932).
+    /// Maintains a share group membership and returns the assignment (KIP-932).
     package enum ShareGroupHeartbeat: KafkaAPI {
         package static let key: Int16 = 76
         package static let versions: ClosedRange<Int16> = 1...1
@@ -13,10 +13,10 @@ extension Kafka {
         package struct Request: KafkaStruct {
             package var groupID: String
             package var memberID: String
-            /// 0 joins, -1 leaves.
+            /// 0 to join, -1 to leave.
             package var memberEpoch: Int32
             package var rackID: String?
-            /// Null if they are the same as before.
+            /// Null if unchanged.
             package var subscribedTopicNames: [String]?
 
             package init(

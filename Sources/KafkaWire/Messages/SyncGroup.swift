@@ -1,11 +1,11 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 package import NIOCore
 
 extension Kafka {
-    /// Brings a classic group its assignment: from the leader to all members.
+    /// Distributes the group leader's assignment to the members of a classic group.
     package enum SyncGroup: KafkaAPI {
         package static let key: Int16 = 14
         package static let versions: ClosedRange<Int16> = 0...5
@@ -18,7 +18,7 @@ extension Kafka {
             package var groupInstanceID: String?
             package var protocolType: String?
             package var protocolName: String?
-            /// Only the leader sends some.
+            /// Empty unless the sender is the group leader.
             package var assignments: [Assignment]
 
             package init(

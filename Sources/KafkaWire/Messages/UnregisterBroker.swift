@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Takes a broker that is gone for good out of the cluster.
+    /// Unregisters a decommissioned broker.
     package enum UnregisterBroker: KafkaAPI {
         package static let key: Int16 = 64
         package static let versions: ClosedRange<Int16> = 0...0

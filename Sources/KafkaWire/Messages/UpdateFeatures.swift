@@ -1,10 +1,10 @@
 // swift-format-ignore-file
-// Made from Protocols/kafka/messages.txt by Protocols/kafka/generate: change that, not this.
+// Generated from Protocols/kafka/messages.txt by Protocols/kafka/generate. Do not edit.
 
 package import Essentials
 
 extension Kafka {
-    /// Raises or lowers the levels of the features of the cluster.
+    /// Upgrades or downgrades the cluster's feature levels.
     package enum UpdateFeatures: KafkaAPI {
         package static let key: Int16 = 57
         package static let versions: ClosedRange<Int16> = 0...2

@@ -63,7 +63,7 @@ extension ReassignmentRequest.Pinning {
         case .release: self = .release
         case .UNRECOGNIZED(let number):
             throw Failure(
-                .invalidRequest, "there is no pinning \(number); use PIN, KEEP or RELEASE")
+                .invalidRequest, "there is no pinning \(number); use PIN, KEEP or UNPIN")
         }
     }
 }

@@ -24,7 +24,8 @@ extension OffsetRequest {
         case nil:
             throw Failure(
                 .invalidRequest,
-                "say which offset: `earliest`, `latest`, `newest`, a `timestamp` or `at_offset`")
+                "say which offset: `earliest`, `latest`, `max_timestamp`, a `timestamp` or `at_offset`"
+            )
         }
         self.init(
             partition: PartitionName(topic: wire.topic, partition: wire.partition), query: query,

@@ -20,7 +20,7 @@ extension Verdict {
         case .unspecified, .UNRECOGNIZED:
             throw Failure(
                 .invalidRequest,
-                "`verdict` is VERDICT_ACCEPT, VERDICT_RELEASE, VERDICT_REJECT or VERDICT_RENEW")
+                "`type` must be ACKNOWLEDGE_TYPE_ACCEPT, _RELEASE, _REJECT or _RENEW")
         }
     }
 }

@@ -27,8 +27,8 @@ VALUES = {
     "partitionCount": 1, "replicationFactor": 1, "protocolType": "consumer", "validateOnly": True,
     "includeDocumentation": True, "includeAuthorizedOperations": True, "includeTopicAuthorizedOperations": True,
     "configurationKeys": "retention.ms", "resource_type": 1, "validate_only": True, "names": "retention.ms",
-    "max_wait_ms": 0, "member_id": "", "topic_id": "", "topic_pattern": "", "assignor": "", "own_assignors": "",
-    "instance_id": "", "verdict": 1, "path": "", "subscribedTopicRegex": "", "serverAssignor": "uniform"}
+    "max_wait_ms": 0, "member_id": "", "topic_id": "", "topic_pattern": "", "assignor": "", "client_assignors": "",
+    "instance_id": "", "type": 1, "path": "", "subscribedTopicRegex": "", "serverAssignor": "uniform"}
 # Members join groups of their own, because the offsets of a group with members cannot be committed from outside.
 KAFKA_VALUES = {
     "JoinGroup": {"groupID": "classic", "memberID": ""}, "ShareGroupHeartbeat": {"memberEpoch": 0},

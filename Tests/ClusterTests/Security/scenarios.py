@@ -65,8 +65,8 @@ def nothing_is_served_that_is_not_allowed(binary):
             if path.endswith("/DescribeCaller"):
                 caller = json.loads(text)
                 assert caller["user"] == ("mallory" if proof else "ANONYMOUS") and "clusterOperations" not in caller, text
-                assert caller.get("mustSignIn", False) == (listener == "SASL_SSL" and not proof), text
-                assert caller.get("signIn", []) == ([] if listener == "PLAINTEXT" else ["password", "token"]), text
+                assert caller.get("authenticationRequired", False) == (listener == "SASL_SSL" and not proof), text
+                assert caller.get("authenticationMethods", []) == ([] if listener == "PLAINTEXT" else ["password", "token"]), text
             elif lists or path in ("/healthz", "/readyz"):
                 assert status in (200, 503) and name not in text, (path, text)
             else:
