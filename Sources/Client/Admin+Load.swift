@@ -56,7 +56,7 @@ extension Admin {
     /// - Parameters:
     ///   - partitions: The maximum number of partitions to return.
     ///   - topics: Restricts the partitions to these topics; empty for all.
-    /// - Throws: `INVALID_REQUEST` for a negative count, or a common error (see `Admin`).
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
     public func describeLoad(
         partitions: Int32 = 0, of topics: [String] = []
     ) async throws(MillraceError) -> ClusterLoadDescription {

@@ -81,8 +81,8 @@ package struct ClientProfile: Sendable {
         guard let user = values[.user] else { return nil }
         guard let password = values[.password] else {
             throw .invalidArgument(
-                "user '\(user)' needs a password: set sasl.password in the profile, or MILLRACE_PASSWORD for commands"
-            )
+                "user '\(user)' needs a password: set sasl.password in the profile, or"
+                    + " MILLRACE_PASSWORD for commands")
         }
         return .password(user: user, password)
     }

@@ -115,8 +115,8 @@ extension Consumer {
     private static var commitTimedOut: MillraceError {
         MillraceError(
             .requestTimedOut,
-            "the group coordinator did not acknowledge the commit in time; the offsets will still be"
-                + " committed if it becomes reachable soon",
+            "the group coordinator did not acknowledge the commit in time; the offsets will still"
+                + " be committed if it becomes reachable soon",
             isOutcomeUnknown: true)
     }
 }

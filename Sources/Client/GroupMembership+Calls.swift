@@ -27,8 +27,8 @@ extension GroupMembership {
     static func loss(of names: [TopicPartition]) -> MillraceError {
         MillraceError(
             .staleMemberEpoch,
-            "the consumer has lost \(names.map(\.description).joined(separator: ", ")); the new owner"
-                + " resumes from the last committed offset")
+            "the consumer has lost \(names.map(\.description).joined(separator: ", ")); the new"
+                + " owner resumes from the last committed offset")
     }
 
     /// Commits the processed records if auto-commit is enabled, and calls `next` after all pending commits.

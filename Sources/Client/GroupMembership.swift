@@ -187,8 +187,8 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
             return link.rejoin(
                 because: MillraceError(
                     .fencedMemberEpoch,
-                    "the revocation was not acknowledged to the coordinator of group '\(group)' within"
-                        + " the rebalance timeout; the member is rejoining"))
+                    "the revocation was not acknowledged to the coordinator of group '\(group)'"
+                        + " within the rebalance timeout; the member is rejoining"))
         }
         drop(partitions.expire(now: core.now))
         scheduleExpiry()
@@ -285,8 +285,8 @@ final class GroupMembership: ClientObserver, @unchecked Sendable {
                 return failed(
                     MillraceError(
                         .offsetOutOfRange,
-                        "group '\(group)' has no committed offset for \(name); reset its offsets, or"
-                            + " set ConsumerConfiguration.autoOffsetReset"))
+                        "group '\(group)' has no committed offset for \(name); reset its offsets,"
+                            + " or set ConsumerConfiguration.autoOffsetReset"))
             }
             let epoch = seeks[name] == nil ? committed?.leaderEpoch.map { LeaderEpoch($0) } : nil
             starts.append((ConsumerAssignment(name, start: start), epoch))

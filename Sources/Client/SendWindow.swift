@@ -261,7 +261,7 @@ struct SendWindow<Batch> {
             // after compaction. New sequences would write this batch and the following ones twice.
             let error = MillraceError(
                 .outOfOrderSequenceNumber,
-                "the partition has lost the producer state, so this batch may or may not be written",
+                "the partition has lost the producer state; this batch may have been written",
                 isOutcomeUnknown: true)
             for index in entries.indices
             where entries[index].isWaiting && entries[index].isOutcomeUnknown {
