@@ -4,9 +4,11 @@
     import Musl
 #endif
 
-/// The file with the secret by which the nodes of a cluster know each other.
+/// The file of shared secrets with which the nodes of a cluster authenticate each other.
 package enum ClusterSecrets {
-    /// Reads one secret from each line: a node sends the first and takes all, so that they can be replaced in steps.
+    /// Reads one secret per line.
+    ///
+    /// A node sends the first secret and accepts all of them, which allows a rolling rotation.
     package static func read(_ path: String) throws(ConfigurationError) -> [String] {
         let secrets = try readFile(path).split(whereSeparator: \.isNewline).map {
             $0.trimmingBlanks
@@ -18,15 +20,15 @@ package enum ClusterSecrets {
         guard areUsable, !secrets.isEmpty else {
             throw .unreadableFile(
                 path: path,
-                reason: "each line has to be a secret of 16 characters or more, without spaces; "
+                reason: "each line must be a secret of at least 16 characters without spaces; "
                     + "`millrace storage create-secret FILE` creates such a file")
         }
         return secrets
     }
 
-    /// Whether users other than the owner can read or write the file.
+    /// Returns whether users other than the owner can read or write the file.
     ///
-    /// Its group does not count where this process needs it to read a file of another owner, as in a Kubernetes volume.
+    /// Group access is ignored if this process needs it to read another user's file, as in a Kubernetes volume.
     package static func isExposed(_ path: String) -> Bool {
         var status = stat()
         guard stat(path, &status) == 0 else { return false }

@@ -1,13 +1,13 @@
 package import Essentials
 
-/// A setting as topics, brokers or the cluster have it, where it changes while the cluster runs.
+/// The definition of a dynamic topic, broker or cluster config.
 package struct ConfigDefinition: Sendable {
     package enum Scope: Equatable, Sendable {
-        /// For one topic, and for the cluster as the default of all topics.
+        /// Set per topic, or cluster-wide as the default for all topics.
         case topics
-        /// For one broker, and for the cluster as the default of all brokers.
+        /// Set per broker, or cluster-wide as the default for all brokers.
         case brokers
-        /// For the cluster only.
+        /// Set only cluster-wide.
         case cluster
     }
 
@@ -16,20 +16,20 @@ package struct ConfigDefinition: Sendable {
     package let values: ValueForm
     package let defaultValue: String
     package let documentation: String
-    /// The key of a node's own configuration that gives the default, where there is one.
+    /// The static node configuration key that provides the default, if any.
     package let nodeKey: String?
-    /// Whether that default holds for what exists already, and not only for new topics.
+    /// Whether that default also applies to existing topics, not only to new ones.
     package let usesNodeValue: Bool
     let isReadable: @Sendable (String) -> Bool
 
-    /// What is wrong with `value`, in words for whoever wrote it; `nil` when nothing is.
+    /// Returns a user-facing message if `value` is invalid, or `nil` if it is valid.
     package func problem(with value: String) -> String? {
-        guard value.utf8.count <= 1000 else { return "\(name) takes 1000 characters at most" }
+        guard value.utf8.count <= 1000 else { return "\(name) takes at most 1000 characters" }
         if values.allows(value), isReadable(value) { return nil }
         return "\(name) takes \(values.configDescription), not '\(value)'"
     }
 
-    /// Every config, by name.
+    /// All dynamic configs, sorted by name.
     package static let all: [ConfigDefinition] =
         Settings.declarations.compactMap(\.config).sorted { $0.name < $1.name }
 
@@ -37,10 +37,9 @@ package struct ConfigDefinition: Sendable {
 
     package static func named(_ name: String) -> ConfigDefinition? { byName[name] }
 
-    /// Checks configs as a user gave them for a topic.
+    /// Validates user-supplied topic configs.
     ///
-    /// - Throws: INVALID_CONFIG with the first problem by name; an unknown name comes with a known one
-    ///   that is near, or with the way to all of them.
+    /// - Throws: INVALID_CONFIG for the first invalid config in name order.
     package static func validate(topicConfigs configs: [String: String]) throws(Failure) {
         for (name, value) in configs.sorted(by: { $0.key < $1.key }) {
             guard let definition = named(name), definition.scope == .topics else {
@@ -56,13 +55,13 @@ package struct ConfigDefinition: Sendable {
 }
 
 extension Failure {
-    /// The refusal of a config that does not exist, with the known one that was likely meant.
+    /// Returns the error for an unknown config, which suggests the most similar known name.
     package static func unknownConfig(
         _ problem: String, _ name: String, _ known: [String]
     ) -> Failure {
         let advice =
             nearest(to: name, among: known).map { "did you mean '\($0)'?" }
-            ?? "`millrace config describe --cluster` lists all that there are"
+            ?? "`millrace config describe --cluster` lists all configs"
         return Failure(.invalidConfig, "\(problem); \(advice)")
     }
 }

@@ -1,4 +1,4 @@
-/// Where a setting came from, so that an error can point at it.
+/// The source of a setting's value, for error messages.
 package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
     case builtIn
     case file(path: String, line: Int)
@@ -15,17 +15,16 @@ package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Why a node may not start with the settings it was given; prints as one line that names the place
-/// and the fix.
+/// An invalid node configuration, printed as one line with the location and the fix.
 package enum ConfigurationError: Error, Hashable, Sendable {
     case unreadableFile(path: String, reason: String)
-    /// A line, or a `--set` argument, that is not `key=value`.
+    /// A line or `--set` argument that is not of the form `key=value`.
     case malformed(ConfigurationOrigin, text: String)
     case unknownKey(String, at: ConfigurationOrigin, nearest: String?)
     case duplicateKey(String, at: ConfigurationOrigin, firstLine: Int)
     case invalidValue(String, key: String, at: ConfigurationOrigin, expected: String)
     case missingKey(String, fix: String)
-    /// Settings that are fine alone and wrong together. `origin` is that of the one to change.
+    /// Settings that are valid individually but conflict, with the origin of the one to change.
     case contradiction(at: ConfigurationOrigin, problem: String, fix: String)
 }
 

@@ -1,17 +1,17 @@
-/// A setting as the configuration of a node has it.
+/// The definition of a key in a node's static configuration.
 package struct ConfigurationKey: Sendable {
     package let name: String
-    /// What a value looks like, with its unit and bounds.
+    /// A description of valid values, including unit and bounds.
     package let form: String
     package let values: ValueForm
     package let documentation: String
-    /// The default as text; says how it is derived where it depends on other things.
+    /// The default value, or a description of how it is derived.
     package let defaultText: String
-    /// Whether a node that does not set it has a value, rather than words that say what happens then.
+    /// Whether the default is a literal value rather than a description.
     package let hasDefault: Bool
-    /// What is printed for a node that does not set it.
+    /// The text printed if the key is unset.
     let unsetText: String
-    /// The one way to write the value of a text; `nil` if that is not of this key's form.
+    /// Returns the canonical form of a value, or `nil` if the value is invalid.
     let canonical: @Sendable (_ text: String) -> String?
 
     init<Value>(
@@ -25,7 +25,7 @@ package struct ConfigurationKey: Sendable {
         name = node.name
         form = values.keyDescription
         self.values = values
-        self.documentation = node.documentation ?? documentation
+        self.documentation = documentation
         self.defaultText = node.defaultText ?? defaultText
         let written = type.write(defaultValue)
         hasDefault = written != nil
@@ -38,7 +38,9 @@ package struct ConfigurationKey: Sendable {
     }
 
     /// The environment variable that sets this key.
-    package var environmentVariable: String {
+    package var environmentVariable: String { Self.environmentVariable(for: name) }
+
+    static func environmentVariable(for name: String) -> String {
         "MILLRACE_" + String(name.map { $0 == "." ? "_" : $0 }).uppercased()
     }
 }

@@ -1,8 +1,8 @@
 /// A host and a TCP port.
 package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
-    /// A name or an address, IPv6 without brackets; empty stands for every interface.
+    /// A host name or IP address (IPv6 without brackets), or empty for all interfaces.
     package var host: String
-    /// 0 to 65535; 0 asks the system for a free port.
+    /// The port from 0 to 65535, where 0 requests an ephemeral port.
     package var port: Int
 
     package init(host: String, port: Int) {
@@ -10,7 +10,7 @@ package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Parses `host:port`, `:port` or `[address]:port`; `nil` for anything else.
+    /// Parses `host:port`, `:port` or `[address]:port`.
     package init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":"),
             let port = UInt16(text[text.index(after: colon)...])
@@ -27,13 +27,13 @@ package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.init(host: String(host), port: Int(port))
     }
 
-    /// Whether it means every interface of this machine, so that nobody can connect to it by name.
+    /// Whether the host means all interfaces, and therefore can't be advertised.
     package var isWildcard: Bool { host.isEmpty || host == "0.0.0.0" || host == "::" }
 
-    /// Whether others can connect to it: a host and a port.
+    /// Whether the endpoint has a specific host and port that clients can connect to.
     package var isReachable: Bool { !isWildcard && port > 0 }
 
-    /// The host to listen on, which every interface has a name for here.
+    /// The host to bind to, with an empty host replaced by `0.0.0.0`.
     package var bindHost: String { host.isEmpty ? "0.0.0.0" : host }
 
     package var description: String {

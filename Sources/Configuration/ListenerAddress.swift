@@ -21,7 +21,7 @@ package struct ListenerAddress: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "\(name)://\(endpoint)" }
 }
 
-/// How the connections of a listener are protected, by Kafka's names.
+/// The security protocol of a listener, as named in Kafka.
 package enum SecurityProtocol: String, Sendable, CaseIterable {
     case plaintext = "PLAINTEXT"
     case ssl = "SSL"
@@ -29,14 +29,14 @@ package enum SecurityProtocol: String, Sendable, CaseIterable {
     case saslSSL = "SASL_SSL"
 
     package var usesTLS: Bool { self == .ssl || self == .saslSSL }
-    /// Clients have to give a password or a token.
+    /// Whether clients must authenticate with a password or token.
     package var requiresSignIn: Bool { self == .saslPlaintext || self == .saslSSL }
 }
 
 extension SettingType<[ListenerAddress]> {
     static var listeners: Self {
         .text(
-            "addresses such as PLAINTEXT://0.0.0.0:9092, each with a name of its own, separated by commas",
+            "comma-separated, uniquely named addresses such as PLAINTEXT://0.0.0.0:9092",
             read: { text in
                 let items = ValueForm.items(of: text)
                 let listeners = items.compactMap { ListenerAddress($0) }

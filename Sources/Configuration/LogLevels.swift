@@ -1,27 +1,27 @@
-/// How much a node logs: a level for everything, and other levels for some of its parts.
+/// A node's default log level and its overrides per component.
 ///
-/// Written as `info`, or `info,replicas=debug,kafka=trace`.
+/// The text form is `info` or `info,replicas=debug,kafka=trace`.
 package struct LogLevels: Hashable, Sendable {
-    /// The least severe message that is logged; the names are those of swift-log.
+    /// A minimum severity, named as in swift-log.
     package enum Level: String, Hashable, Sendable, CaseIterable {
         case trace, debug, info, notice, warning, error, critical
     }
 
-    /// What a node consists of for those who read its log.
+    /// A component with its own log level.
     package enum Part: String, Hashable, Sendable, CaseIterable {
-        /// Connections of every protocol, and how they begin and end.
+        /// The lifecycle of connections, for all protocols.
         case connections
-        /// Calls that took long or failed by a fault of this cluster.
+        /// Slow requests, and requests that failed with a server error.
         case calls
-        /// Partitions, their logs, and how they are replicated.
+        /// Partitions, logs and replication.
         case replicas
         /// Consumer groups.
         case groups
-        /// The metadata quorum, as its voters and observers see it.
+        /// The voters and observers of the metadata quorum.
         case quorum
-        /// What the active controller decides.
+        /// The decisions of the active controller.
         case controller
-        /// Who was refused, and who has changed users, rules and quotas.
+        /// Denied requests, and changes to users, ACLs and quotas.
         case audit
     }
 
@@ -38,10 +38,10 @@ package struct LogLevels: Hashable, Sendable {
 
 extension LogLevels: CustomStringConvertible {
     static let form =
-        "a level (\(Level.allCases.map(\.rawValue).joined(separator: ", "))), and others for some of "
+        "a level (\(Level.allCases.map(\.rawValue).joined(separator: ", "))), with optional overrides for "
         + Part.allCases.map(\.rawValue).joined(separator: ", ") + ", as in info,replicas=debug"
 
-    /// `nil` if a word is no level or no part, or is there twice.
+    /// Parses the text form, failing on an unknown or repeated level or component.
     package init?(_ text: String) {
         self.init()
         var hasGeneral = false

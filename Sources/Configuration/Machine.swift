@@ -4,7 +4,7 @@
     import Musl
 #endif
 
-/// This machine's name, as others may look it up.
+/// Returns the host name of this machine.
 func hostName() -> String {
     var name = [CChar](repeating: 0, count: 256)
     guard gethostname(&name, name.count - 1) == 0 else { return "localhost" }
@@ -12,7 +12,7 @@ func hostName() -> String {
     return text.isEmpty ? "localhost" : String(decoding: text, as: UTF8.self)
 }
 
-/// The cores this process may run on: its CPU affinity, bounded by its control group's quota.
+/// Returns the number of usable cores: the CPU affinity, capped by the cgroup quota.
 package func availableCores() -> Int {
     var cores = max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))))
     if let status = try? readFile("/proc/self/status"),
@@ -25,7 +25,7 @@ package func availableCores() -> Int {
             .reduce(0) { $0 + ($1.hexDigitValue ?? 0).nonzeroBitCount }
         if bits > 0 { cores = min(cores, bits) }
     }
-    // "max 100000" without a quota, else microseconds of CPU time a period.
+    // "max 100000" without a quota, otherwise microseconds of CPU time per period.
     if let quota = try? readFile("/sys/fs/cgroup/cpu.max") {
         let numbers = quota.split(whereSeparator: \.isWhitespace).map { Int($0) }
         if numbers.count == 2, let allowed = numbers[0], let period = numbers[1], period > 0 {
@@ -35,14 +35,14 @@ package func availableCores() -> Int {
     return cores
 }
 
-/// Returns freed memory to the system, with glibc's `malloc_trim`; other libraries have none.
+/// Returns freed memory to the system with `malloc_trim`, which only glibc has.
 package func trimHeap() {
-    // The Swift module of glibc leaves the function out.
+    // Swift's Glibc module does not expose the function.
     guard let symbol = dlsym(nil, "malloc_trim") else { return }
     _ = unsafeBitCast(symbol, to: (@convention(c) (Int) -> Int32).self)(0)
 }
 
-/// The text of a small file; a configuration of more than 1 MiB is a mistake.
+/// Reads a UTF-8 file of at most 1 MiB.
 package func readFile(_ path: String) throws(ConfigurationError) -> String {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else {

@@ -1,13 +1,13 @@
 internal import Essentials
 
-/// A node's listeners, and what protects them.
+/// Listeners and security.
 extension NodeConfiguration {
-    /// What becomes of a request that the access rules do not allow.
+    /// How a request that the ACLs do not allow is handled.
     package enum Authorization: String, Sendable, CaseIterable {
         case off, log, enforce
     }
 
-    /// Whether clients are asked for a certificate.
+    /// The values of `ssl.client.auth`.
     package enum ClientCertificates: String, Sendable, CaseIterable {
         case unasked = "none"
         case requested, required
@@ -18,17 +18,17 @@ extension NodeConfiguration {
         self.interBrokerListenerName?.uppercased() ?? self.listeners.first?.name ?? ""
     }
 
-    /// Where this process listens for other nodes.
+    /// The endpoint on which this process listens for other nodes.
     package var listener: Endpoint { nodeEndpoint(among: self.listeners) }
 
-    /// Where other nodes reach this process; port 0 means the port that `listener` got.
+    /// The endpoint advertised to other nodes, where port 0 means the bound port of `listener`.
     package var advertisedListener: Endpoint { nodeEndpoint(among: self.advertisedListeners) }
 
     private func nodeEndpoint(among addresses: [ListenerAddress]) -> Endpoint {
         addresses.first { $0.name == nodeListenerName }?.endpoint ?? Endpoint(host: "", port: 0)
     }
 
-    /// How each listener is protected, by its name; after `load` none is missing.
+    /// The security protocol of each listener by name, complete after `load`.
     package var securityProtocols: [String: SecurityProtocol] {
         self.listeners.reduce(into: [:]) { protocols, listener in
             let name = listener.name
@@ -38,7 +38,7 @@ extension NodeConfiguration {
         }
     }
 
-    /// Whether nodes can be told from clients.
+    /// Whether nodes authenticate, so that they can be distinguished from clients.
     package var knowsNodes: Bool { self.clusterSecretFile != nil || !self.nodePrincipals.isEmpty }
 
     func validateListeners() throws(ConfigurationError) {
@@ -46,7 +46,7 @@ extension NodeConfiguration {
         for name in names {
             try require(
                 securityProtocols[name] != nil, "listeners",
-                "does not say how \(name) is protected",
+                "has no security protocol for \(name)",
                 "set listener.security.protocol.map=\(name):SSL, or PLAINTEXT, SASL_SSL or SASL_PLAINTEXT"
             )
         }
@@ -60,7 +60,7 @@ extension NodeConfiguration {
                 "has \(address.name), which is not among listeners", choice)
             try require(
                 !address.endpoint.isWildcard, "advertised.listeners",
-                "names no host that others can connect to",
+                "must not contain a wildcard address",
                 "set advertised.listeners=\(address.name)://this-host:\(address.endpoint.port)")
         }
     }
@@ -71,43 +71,44 @@ extension NodeConfiguration {
         try require(
             !protocols.values.contains(where: \.usesTLS)
                 || self.tlsCertificate != nil && self.tlsKey != nil,
-            "listeners", "has one with TLS, and there is no certificate for it",
+            "listeners", "includes a TLS listener, but no certificate is configured",
             "set ssl.certificate.location and ssl.key.location")
         try require(
             self.clientCertificates == .unasked || self.tlsAuthorities != nil, "ssl.client.auth",
-            "needs the authority that signs the clients' certificates", "set ssl.ca.location")
+            "requires a CA certificate to verify clients", "set ssl.ca.location")
         try require(
             self.nodePrincipals.isEmpty
                 || self.clientCertificates != .unasked
                     && protocols[nodeListenerName]?.usesTLS == true,
-            "cluster.node.principals", "needs the certificates of other nodes",
+            "cluster.node.principals", "requires client certificates from other nodes",
             "use TLS for \(nodeListenerName), and set ssl.client.auth=requested")
         try require(
             knowsNodes || !protocols.values.contains(where: \.requiresSignIn), "listeners",
-            "has one for users with passwords, any of whom could pass for a node", tellNodes)
+            "includes a SASL listener, but any user could impersonate a node", tellNodes)
         try require(
             knowsNodes || self.authorization == .off, "authorization",
-            "protects nothing while anybody can pass for a node", tellNodes)
+            "is ineffective while any client can impersonate a node", tellNodes)
         try require(
-            self.requiresNodeProof || self.authorization != .enforce, "cluster.node.proof.required",
-            "must not be false where rules are enforced", "leave it out")
+            self.requiresNodeProof || self.authorization != .enforce,
+            "cluster.node.authentication.required", "must not be false with authorization=enforce",
+            "remove the setting")
         try require(
             self.tokenKeys == nil || !self.tokenAudiences.isEmpty,
             "sasl.oauthbearer.jwks.endpoint.url",
-            "would let in tokens that are meant for other services",
+            "would accept tokens issued for other services",
             "set sasl.oauthbearer.expected.audience")
     }
 }
 
 extension SettingType<String?> {
-    /// Any text; an empty one stands for none.
+    /// Arbitrary text, where the empty string means `nil`.
     static func words(_ description: String) -> Self {
         .optional(.text(description, read: { $0 }, write: { $0 }), none: "")
     }
 }
 
 extension SettingType<Set<Principal>> {
-    /// The names of users; semicolons stand between them, since the subjects of certificates have commas.
+    /// A list of principals, separated by semicolons because certificate subjects contain commas.
     static var principals: Self {
         .text(
             "principals such as User:alice;User:CN=bob,O=Example",

@@ -1,11 +1,11 @@
 import Essentials
 
 extension NodeConfiguration {
-    /// Fills in the defaults that follow from other settings.
+    /// Fills in the defaults that are derived from other settings.
     mutating func deriveDefaults() {
         let isSet = { [origins] (key: String) in origins[key] != nil }
         var advertised = isSet("advertised.listeners") ? self.advertisedListeners : []
-        // The only address of the only listener needs no name, or may have the other one for a plain listener.
+        // With a single listener, the advertised address may omit the name or use either plaintext name.
         if self.listeners.count == 1, advertised.count == 1,
             ["PLAINTEXT", "CONTROLLER"].contains(advertised[0].name)
         {
@@ -21,7 +21,7 @@ extension NodeConfiguration {
             self.metadataLogDirectory = first
         }
         if !isSet("num.network.threads") { self.networkThreads = availableCores() }
-        // The finer unit comes before the coarser; the bounds of the keys keep the products small.
+        // The finer unit takes precedence. The bounds of the keys prevent overflow.
         if !isSet("log.retention.ms") {
             let milliseconds =
                 self.retentionMinutes.map { $0 * 60_000 } ?? self.retentionHours * 3_600_000
@@ -30,7 +30,7 @@ extension NodeConfiguration {
         if !isSet("log.roll.ms") { self.segmentAge = .milliseconds(self.segmentHours * 3_600_000) }
     }
 
-    /// Checks what only shows when the settings are seen together.
+    /// Validates required settings and the constraints between settings.
     func validate() throws(ConfigurationError) {
         try validateIdentity()
         try validateQuorum()
@@ -46,7 +46,7 @@ extension NodeConfiguration {
         }
         if origins["node.id"] == nil {
             throw .missingKey(
-                "node.id", fix: "set node.id to a number that no other node of the cluster has")
+                "node.id", fix: "set node.id to a number that is unique in the cluster")
         }
         if origins["controller.quorum.bootstrap.servers"] == nil {
             throw .missingKey(
@@ -83,7 +83,7 @@ extension NodeConfiguration {
                 at: origin(
                     of: origins["advertised.listeners"] == nil
                         ? "listeners" : "advertised.listeners"),
-                problem: "port 0 leaves open where others reach controller \(self.nodeID)",
+                problem: "controller \(self.nodeID) can't advertise port 0",
                 fix: "choose a port, such as 9093")
         }
     }
@@ -96,7 +96,7 @@ extension NodeConfiguration {
         try require(
             self.brokerHeartbeatInterval * 2 <= self.brokerSessionTimeout,
             "broker.heartbeat.interval.ms",
-            "leaves no room for a lost heartbeat in broker.session.timeout.ms",
+            "must allow for one lost heartbeat within broker.session.timeout.ms",
             "use at most \(self.brokerSessionTimeout.milliseconds / 2)")
         try require(
             self.maxMessageBytes <= self.requestMaxBytes,
@@ -110,7 +110,7 @@ extension NodeConfiguration {
         try require(
             self.retention != .zero,
             retentionKeys.first { origins[$0] != nil } ?? "log.retention.ms",
-            "must not be 0, which would keep no record of any topic", "use -1 for ever")
+            "must not be 0, which would delete all records", "use -1 for no limit")
         if let minimum = self.minInSyncReplicas, let factor = self.defaultReplicationFactor {
             try require(
                 minimum <= factor,

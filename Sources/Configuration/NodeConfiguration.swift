@@ -1,19 +1,19 @@
 package import Essentials
 
-/// The settings of one broker or controller process, each under its name in `Settings` and with its type:
-/// `configuration.segmentBytes`.
+/// The static configuration of a broker or controller.
 ///
-/// What is set is kept as text and read at each use, so whoever needs a value for every request keeps it.
+/// Each property of `Settings` is available as a typed value, such as `configuration.segmentBytes`. Values are stored
+/// as text and parsed on every access, so cache those that are needed per request.
 @dynamicMemberLookup
 package struct NodeConfiguration: Hashable, Sendable {
     package static let defaults = NodeConfiguration()
 
-    /// The values that are not left to the defaults, by the names of their settings.
+    /// The explicitly set values, by key.
     private var texts: [String: String] = [:]
-    /// Where each setting that is not a default came from, by key.
+    /// The origin of each explicitly set value, by key.
     package private(set) var origins: [String: ConfigurationOrigin] = [:]
 
-    /// The defaults, with what has none: for tests and for tools; not validated.
+    /// Creates an unvalidated default configuration for tests and tools.
     package init(nodeID: NodeID = NodeID(-1), role: Role = .broker) {
         self.nodeID = nodeID
         self.role = role
@@ -29,15 +29,15 @@ package struct NodeConfiguration: Hashable, Sendable {
         set { texts[setting.id] = setting.write(newValue) }
     }
 
-    /// The value of a key as it is printed.
+    /// Returns the printable value of a key.
     package func text(of key: ConfigurationKey) -> String { texts[key.name] ?? key.unsetText }
 }
 
 extension NodeConfiguration {
-    /// Reads the settings of one node: a file's, then the environment's, then `key=value` overrides,
-    /// where a later one wins; then checks them together.
+    /// Loads and validates a configuration from a file, the environment and `key=value` overrides.
     ///
-    /// - Parameter role: what the process was started as; `process.roles` may be left out then.
+    /// Later sources take precedence.
+    /// - Parameter role: The role that the process was started with, which makes `process.roles` optional.
     package static func load(
         file: String?, environment: [String: String], overrides: [String], role: Role? = nil
     ) throws(ConfigurationError) -> NodeConfiguration {
@@ -48,7 +48,7 @@ extension NodeConfiguration {
             role: role)
     }
 
-    /// `load` for settings already in memory; `path` is the name errors give them.
+    /// Loads a configuration from text, using `path` in error messages.
     package static func load(
         properties: String?, path: String, environment: [String: String], overrides: [String],
         role: Role? = nil
@@ -58,7 +58,8 @@ extension NodeConfiguration {
             var lines: [String: Int] = [:]
             for entry in try PropertiesFile.parse(properties, path: path) {
                 let origin = ConfigurationOrigin.file(path: path, line: entry.line)
-                if let first = lines.updateValue(entry.line, forKey: entry.key) {
+                let name = Settings.aliases[entry.key] ?? entry.key
+                if let first = lines.updateValue(entry.line, forKey: name) {
                     throw .duplicateKey(entry.key, at: origin, firstLine: first)
                 }
                 try configuration.set(entry.key, to: entry.value, from: origin)
@@ -80,10 +81,10 @@ extension NodeConfiguration {
         return configuration
     }
 
-    /// Every key that a node knows, in the order in which `millrace config` prints them.
+    /// All node configuration keys, in the order in which `millrace config` prints them.
     package static let keys = Settings.declarations.compactMap(\.key)
 
-    /// Every key with its value as text and where it came from, in the order of `keys`.
+    /// Every key with its value and origin, in the order of `keys`.
     package var settings: [(key: ConfigurationKey, value: String, origin: ConfigurationOrigin)] {
         Self.keys.map { ($0, text(of: $0), origin(of: $0.name)) }
     }
@@ -104,7 +105,7 @@ extension NodeConfiguration {
 
     func origin(of key: String) -> ConfigurationOrigin { origins[key] ?? .builtIn }
 
-    /// Sets a key to the value that `value` stands for.
+    /// Parses `value` and assigns it to the key or alias `name`.
     package mutating func set(
         _ name: String, to value: String, from origin: ConfigurationOrigin
     ) throws(ConfigurationError) {
@@ -115,12 +116,12 @@ extension NodeConfiguration {
         guard let text = key.canonical(value) else {
             throw .invalidValue(value, key: name, at: origin, expected: key.form)
         }
-        texts[name] = text
-        origins[name] = origin
+        texts[key.name] = text
+        origins[key.name] = origin
     }
 
     private mutating func apply(environment: [String: String]) throws(ConfigurationError) {
-        // Sorted, so that of two mistakes it is always the same one that is reported.
+        // Sorted so that the reported error is deterministic.
         for (variable, value) in environment.sorted(by: { $0.key < $1.key }) {
             guard variable.hasPrefix("MILLRACE_"), !Self.isForeign(variable) else { continue }
             let origin = ConfigurationOrigin.environment(variable: variable)
@@ -133,10 +134,10 @@ extension NodeConfiguration {
         }
     }
 
-    /// Variables with our prefix that are no settings of a node.
+    /// Returns whether a `MILLRACE_` variable is something other than a node setting.
     ///
-    /// Kubernetes sets `…_SERVICE_HOST`, `…_PORT_9092_TCP` and the like in every container when a
-    /// service is called "millrace".
+    /// Kubernetes sets `…_SERVICE_HOST`, `…_PORT_9092_TCP` and similar variables in every container if a service is
+    /// named "millrace".
     private static func isForeign(_ variable: String) -> Bool {
         [
             "MILLRACE_BOOTSTRAP", "MILLRACE_DATA", "MILLRACE_PROFILE", "MILLRACE_PASSWORD",
@@ -147,11 +148,16 @@ extension NodeConfiguration {
             }
     }
 
-    /// The key of that name; `nil` if nodes know none.
+    /// Returns the key with the given name or alias, or `nil` if it is unknown.
     package static func key(_ name: String) -> ConfigurationKey? { keysByName[name] }
 
     private static let keysByName = Dictionary(
-        uniqueKeysWithValues: keys.map { ($0.name, $0) })
+        uniqueKeysWithValues: keys.flatMap { key -> [(String, ConfigurationKey)] in
+            let aliases = Settings.aliases.filter { $0.value == key.name }.map(\.key)
+            return ([key.name] + aliases).map { ($0, key) }
+        })
     private static let keysByVariable = Dictionary(
-        uniqueKeysWithValues: keys.map { ($0.environmentVariable, $0) })
+        uniqueKeysWithValues: keysByName.map {
+            (ConfigurationKey.environmentVariable(for: $0.key), $0.value)
+        })
 }

@@ -7,7 +7,7 @@ package enum PropertiesFile {
     package struct Entry: Hashable, Sendable {
         package var key: String
         package var value: String
-        /// The line the entry starts in, counted from 1.
+        /// The 1-based line on which the entry starts.
         package var line: Int
     }
 
@@ -28,7 +28,7 @@ package enum PropertiesFile {
             if backslashes % 2 == 1 {
                 logical.text.removeLast()
                 pending = logical
-                // A file may end in the middle of a continued line: what is there counts.
+                // A continued line at the end of the file is still an entry.
                 if index < lines.count - 1 { continue }
             }
             pending = nil
@@ -95,7 +95,7 @@ extension Character {
 }
 
 extension StringProtocol {
-    /// Without the spaces and tabs at both ends.
+    /// The text without leading and trailing spaces and tabs.
     var trimmingBlanks: String {
         let start = drop { $0 == " " || $0 == "\t" }
         let trailing = start.reversed().prefix { $0 == " " || $0 == "\t" }.count

@@ -1,13 +1,10 @@
-/// The one declaration of a setting.
+/// The declaration of a setting: its names, type, default, bounds, scope and documentation.
 ///
-/// It has the names, type, default, bounds and documentation, and says where the setting may be made. All that is read, checked, printed or explained of it comes from here.
-///
-/// A class, so that a look-up copies nothing.
+/// Parsing, validation and help output all derive from it. It is a class so that lookups copy nothing.
 package final class Setting<Value: Sendable>: Sendable {
-    /// In the configuration of a node, which is read when the node starts; `nil` if it can't be set there.
+    /// The key in a node's static configuration, or `nil` if the setting has none.
     package let key: ConfigurationKey?
-    /// For topics, brokers or the cluster, where it changes while the cluster runs; `nil` if it can't be set
-    /// there.
+    /// The dynamic topic, broker or cluster config, or `nil` if the setting is static.
     package let config: ConfigDefinition?
     package let defaultValue: Value
     private let type: SettingType<Value>
@@ -30,9 +27,9 @@ package final class Setting<Value: Sendable>: Sendable {
         }
     }
 
-    /// A setting of a node, which is read when the node starts.
+    /// Declares a static node setting.
     ///
-    /// - Parameter defaultText: the default in words, where it depends on other things.
+    /// - Parameter defaultText: A description of the default if it is derived.
     convenience init(
         _ name: String, _ type: SettingType<Value>, default defaultValue: Value,
         _ defaultText: String? = nil, documentation: String
@@ -40,9 +37,9 @@ package final class Setting<Value: Sendable>: Sendable {
         self.init(NodeKey(name), nil, type, defaultValue, defaultText, documentation)
     }
 
-    /// A config of topics: set for one, or for the cluster as the default of all.
+    /// Declares a topic config, which can also be set cluster-wide.
     ///
-    /// - Parameter node: the key with which a node's own configuration gives the default of the cluster's.
+    /// - Parameter node: The static key that provides the default.
     convenience init(
         topic name: String, node: NodeKey? = nil, _ type: SettingType<Value>,
         default defaultValue: Value, _ defaultText: String? = nil, documentation: String
@@ -50,8 +47,7 @@ package final class Setting<Value: Sendable>: Sendable {
         self.init(node, (name, .topics), type, defaultValue, defaultText, documentation)
     }
 
-    /// A config of brokers: set for one, or for the cluster as the default of all, or else in the broker's
-    /// own configuration under the same name.
+    /// Declares a dynamic broker config, which can also be set cluster-wide or statically under the same name.
     convenience init(
         broker name: String, _ type: SettingType<Value>, default defaultValue: Value,
         documentation: String
@@ -59,7 +55,7 @@ package final class Setting<Value: Sendable>: Sendable {
         self.init(NodeKey(name), (name, .brokers), type, defaultValue, nil, documentation)
     }
 
-    /// A config of the cluster, or else of the active controller's own configuration.
+    /// Declares a cluster config, which defaults to the active controller's static configuration.
     convenience init(
         cluster name: String, node: NodeKey, _ type: SettingType<Value>,
         default defaultValue: Value, _ defaultText: String? = nil, documentation: String
@@ -67,45 +63,43 @@ package final class Setting<Value: Sendable>: Sendable {
         self.init(node, (name, .cluster), type, defaultValue, defaultText, documentation)
     }
 
-    /// What it is known by in the configuration of a node.
+    /// The name under which `NodeConfiguration` stores the value.
     var id: String { key?.name ?? config?.name ?? "" }
 
-    /// The name under which it is set while the cluster runs, or else in a node's configuration.
+    /// The name of the dynamic config, or else of the static key.
     package var name: String { config?.name ?? key?.name ?? "" }
 
-    /// The value that `text` stands for; `nil` if that is none.
+    /// Parses a value, returning `nil` if `text` is invalid.
     package func read(_ text: String) -> Value? { type.read(text) }
 
-    /// `nil` for a value that stands for "not set".
+    /// Formats a value, returning `nil` if it means "not set".
     package func write(_ value: Value) -> String? { type.write(value) }
 }
 
-/// The key of a node's own configuration that sets the default of a config, and what differs there.
+/// The static key that provides the default of a dynamic config, and how the two differ.
 struct NodeKey: ExpressibleByStringLiteral {
     let name: String
-    /// Other bounds than the config's.
+    /// The bounds, if they differ from the config's.
     var bounds: ClosedRange<Int64>?
-    /// Another default, in words.
+    /// A description of the default, if it differs from the config's.
     var defaultText: String?
-    var documentation: String?
-    /// Whether topics that exist already follow it; otherwise it is written into each new topic.
+    /// Whether the value applies to existing topics, instead of being copied into each new topic.
     var holdsForExistingTopics = true
 
     init(
         _ name: String, _ bounds: ClosedRange<Int64>? = nil, default defaultText: String? = nil,
-        holdsForExistingTopics: Bool = true, documentation: String? = nil
+        holdsForExistingTopics: Bool = true
     ) {
         self.name = name
         self.bounds = bounds
         self.defaultText = defaultText
         self.holdsForExistingTopics = holdsForExistingTopics
-        self.documentation = documentation
     }
 
     init(stringLiteral name: String) { self.init(name) }
 }
 
-/// What `Settings` finds its declarations by, whatever their type.
+/// A type-erased `Setting`, which `Settings` finds by reflection.
 protocol DeclaredSetting: Sendable {
     var key: ConfigurationKey? { get }
     var config: ConfigDefinition? { get }

@@ -1,11 +1,11 @@
 internal import Essentials
 
-/// How the values of a setting are written as text, and read.
+/// The parser and formatter for the values of a setting.
 struct SettingType<Value: Sendable>: Sendable {
     let form: ValueForm
-    /// Reads a text of that form, whatever the bounds; `nil` if it is none.
+    /// Parses a value without checking its bounds, returning `nil` if it is malformed.
     let read: @Sendable (String) -> Value?
-    /// `nil` for a value that stands for "not set".
+    /// Formats a value, returning `nil` if it means "not set".
     let write: @Sendable (Value) -> String?
 }
 
@@ -51,7 +51,7 @@ extension SettingType where Value: RawRepresentable<String> & CaseIterable {
 }
 
 extension SettingType {
-    /// One or more of the cases of an enum.
+    /// A comma-separated list of one or more enum cases.
     static func list<Item: RawRepresentable<String> & CaseIterable & Sendable>() -> Self
     where Value == [Item] {
         Self(
@@ -64,9 +64,10 @@ extension SettingType {
             write: { $0.map(\.rawValue).joined(separator: ",") })
     }
 
-    /// Of another type, or `nil`.
+    /// An optional value of another type.
     ///
-    /// - Parameter none: the text that stands for `nil`; without one `nil` can't be written, only left unset.
+    /// - Parameter none: The text that represents `nil`. Without it, `nil` can only be expressed by leaving the setting
+    ///   unset.
     static func optional<Wrapped>(
         _ type: SettingType<Wrapped>, none: String? = nil
     ) -> Self where Value == Wrapped? {

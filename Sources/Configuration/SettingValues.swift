@@ -1,49 +1,49 @@
 extension NodeConfiguration {
-    /// What a process is; exactly one of the two.
+    /// The role of a process.
     package enum Role: String, Hashable, Sendable, CaseIterable {
         case broker
         case controller
     }
 
-    /// How messages are written to the log.
+    /// The format of log messages.
     package enum LogFormat: String, Hashable, Sendable, CaseIterable {
-        /// A line for people.
+        /// One human-readable line per message.
         case text
-        /// An object a line, for programs.
+        /// One JSON object per line.
         case json
     }
 }
 
-/// When appended records are made durable.
+/// When appended records are synced to disk.
 package enum FlushPolicy: String, Hashable, Sendable, CaseIterable {
-    /// Before they are acknowledged: one fdatasync covers all appends that are waiting for one.
+    /// Before they are acknowledged, with one fdatasync for all waiting appends (group commit).
     case commit
     /// Every `flush.ms`, and after `flush.messages` records.
     case interval
-    /// Whenever the operating system does it, as Kafka does by default.
+    /// Left to the operating system, as in Kafka by default.
     case os
 }
 
-/// Which replica a leader sends readers to that say where they are (KIP-392).
+/// How a leader selects the preferred read replica for a consumer with a rack (KIP-392).
 package enum ReplicaSelectorPolicy: String, Hashable, Sendable, CaseIterable {
-    /// None: everybody reads from the leader.
+    /// Always the leader.
     case leader
-    /// One in the reader's rack.
+    /// A replica in the consumer's rack.
     case rackAware = "rack-aware"
-    /// One in the reader's rack, and elsewhere if the leader has much more to do; the less busy ones get more readers.
+    /// A replica in the consumer's rack, or elsewhere if the leader is much busier, weighted by load.
     case adaptive
 }
 
-/// What becomes of records that a topic keeps no longer.
+/// How old records are removed from a topic.
 package enum CleanupPolicy: String, Hashable, Sendable, CaseIterable {
     case delete
     case compact
 }
 
-/// What the timestamps of a topic's records are.
+/// The source of a topic's record timestamps.
 package enum TopicTimestampType: String, Hashable, Sendable, CaseIterable {
-    /// The ones that their producers gave them.
+    /// Set by the producer.
     case create = "CreateTime"
-    /// The times at which they were appended.
+    /// Set by the broker on append.
     case append = "LogAppendTime"
 }

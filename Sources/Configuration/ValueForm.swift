@@ -1,17 +1,16 @@
-/// What the values of a setting look like as text.
+/// The syntax and bounds of a setting's values.
 package enum ValueForm: Equatable, Sendable {
     case integer(ClosedRange<Int64>, unit: String = "")
     /// A number from 0 to 1.
     case ratio
     case flag
     case oneOf([String])
-    /// One or more of these, separated by commas.
+    /// A comma-separated list of one or more of the given values.
     case listOf([String])
-    /// Anything that can be read; the text says what that is.
+    /// Any text that the setting's parser accepts, with a description.
     case text(String)
 
-    /// What a value looks like, with unit and bounds, in a message about a topic's, a broker's or the
-    /// cluster's config.
+    /// A description of valid values for messages about dynamic configs.
     package var configDescription: String {
         switch self {
         case .integer(let range, let unit):
@@ -27,7 +26,7 @@ package enum ValueForm: Equatable, Sendable {
         }
     }
 
-    /// The same in a message about a node's own configuration.
+    /// A description of valid values for messages about the static configuration.
     package var keyDescription: String {
         switch self {
         case .integer(let range, let unit):
@@ -44,7 +43,7 @@ package enum ValueForm: Equatable, Sendable {
     }
 
     private static func number(_ unit: String) -> String {
-        unit.isEmpty ? "a whole number" : "a whole number of \(unit)"
+        unit.isEmpty ? "an integer" : "a number of \(unit)"
     }
 
     func allows(_ text: String) -> Bool {
@@ -58,7 +57,7 @@ package enum ValueForm: Equatable, Sendable {
         }
     }
 
-    /// `text` as `allows` takes it: a node's own configuration may write words in capital letters.
+    /// Lowercases flags and enum values, which are case-insensitive in the static configuration.
     func lenient(_ text: String) -> String {
         switch self {
         case .flag, .oneOf: allows(text) ? text : text.lowercased()
@@ -66,7 +65,7 @@ package enum ValueForm: Equatable, Sendable {
         }
     }
 
-    /// The items of a list without the blanks around them; at least one, which may be empty.
+    /// Splits a comma-separated list into at least one trimmed, possibly empty item.
     package static func items(of list: String) -> [String] {
         list.split(separator: ",", omittingEmptySubsequences: false).map { $0.trimmingBlanks }
     }

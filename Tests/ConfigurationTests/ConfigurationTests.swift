@@ -45,6 +45,23 @@ private func complaint(
         #expect(configuration.networkThreads >= 1)
     }
 
+    @Test func aRenamedKeyIsAcceptedUnderItsOldName() throws {
+        let (old, new) = ("cluster.node.proof.required", "cluster.node.authentication.required")
+        let configurations = [
+            try load(broker + "\(old)=false"), try load(broker, set: ["\(old)=false"]),
+            try load(broker, environment: ["MILLRACE_CLUSTER_NODE_PROOF_REQUIRED": "false"]),
+        ]
+        for configuration in configurations {
+            #expect(!configuration.requiresNodeProof && configuration.origins[new] != nil)
+        }
+        #expect(complaint(broker + "\(old)=false\n\(new)=true").contains("was already set"))
+    }
+
+    @Test func keysAreListedInDeclarationOrder() {
+        #expect(NodeConfiguration.keys.first?.name == "node.id")
+        #expect(NodeConfiguration.keys.last?.name == "metrics.topics.max")
+    }
+
     @Test func theEnvironmentOverridesTheFileAndSetOverridesBoth() throws {
         let file = broker + "flush.ms=1\nbroker.rack=file\nnum.partitions=3\n"
         let configuration = try load(
@@ -79,8 +96,8 @@ private func complaint(
         #expect(settings.first { $0.key.name == "log.retention.ms" }?.value == "7200000")
         #expect(
             complaint(broker + "log.retention.minutes=0")
-                == "a.properties:4: log.retention.minutes must not be 0, which would keep no record "
-                + "of any topic; use -1 for ever")
+                == "a.properties:4: log.retention.minutes must not be 0, which would delete all "
+                + "records; use -1 for no limit")
     }
 
     @Test func aListOfPoliciesAndATimestampTypeAreRead() throws {
@@ -210,33 +227,33 @@ private func complaint(
 
     @Test(
         arguments: [
-            ("node.id=-1", "a whole number of at least 0"),
+            ("node.id=-1", "an integer of at least 0"),
             ("process.roles=broker,controller", "one of broker, controller"),
-            ("broker.session.timeout.ms=3s", "a whole number of milliseconds from 100 to 3600000"),
+            ("broker.session.timeout.ms=3s", "a number of milliseconds from 100 to 3600000"),
             ("flush.policy=never", "one of commit, interval, os"),
             ("controlled.shutdown.enable=yes", "true or false"),
             (
                 "listeners=SSL://:9092,SSL://:9093",
-                "addresses such as PLAINTEXT://0.0.0.0:9092, each with a name of its own, separated by commas"
+                "comma-separated, uniquely named addresses such as PLAINTEXT://0.0.0.0:9092"
             ),
             (
                 "listeners=PLAINTEXT://:99999",
-                "addresses such as PLAINTEXT://0.0.0.0:9092, each with a name of its own, separated by commas"
+                "comma-separated, uniquely named addresses such as PLAINTEXT://0.0.0.0:9092"
             ),
             (
                 "controller.quorum.bootstrap.servers=localhost:9093,:9094",
-                "host:port of some controllers, separated by commas"
+                "comma-separated host:port addresses of controllers"
             ),
             (
                 "controller.quorum.bootstrap.servers=1@localhost:9093",
-                "host:port of some controllers, separated by commas"
+                "comma-separated host:port addresses of controllers"
             ),
             (
                 "metadata.log.max.record.bytes.between.snapshots=20m",
-                "a whole number of bytes from 65536 to 1099511627776"
+                "a number of bytes from 65536 to 1099511627776"
             ),
-            ("log.dirs=", "directories, separated by commas"),
-            ("num.partitions=0", "a whole number from 1 to 100000"),
+            ("log.dirs=", "comma-separated directories"),
+            ("num.partitions=0", "an integer from 1 to 100000"),
         ])
     func aBadValueSaysWhatToUse(setting: String, expected: String) {
         let parts = setting.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
@@ -272,23 +289,23 @@ private func complaint(
     @Test(
         arguments: [
             ("replica.lag.time.max.ms=400", "replica.lag.time.max.ms must not be below"),
-            ("broker.heartbeat.interval.ms=2000", "broker.heartbeat.interval.ms leaves no room"),
+            ("broker.heartbeat.interval.ms=2000", "broker.heartbeat.interval.ms must allow for"),
             ("message.max.bytes=99999999", "message.max.bytes must not be above socket.request"),
             ("log.segment.bytes=65536", "message.max.bytes must not be above log.segment.bytes"),
             ("log.dirs=/a,/a", "log.dirs lists /a twice"),
-            ("advertised.listeners=PLAINTEXT://0.0.0.0:1", "advertised.listeners names no host"),
+            ("advertised.listeners=PLAINTEXT://0.0.0.0:1", "advertised.listeners must not contain"),
             (
                 "advertised.listeners=SSL://b:1",
                 "advertised.listeners has SSL, which is not among listeners"
             ),
-            ("listeners=OUTSIDE://:1", "listeners does not say how OUTSIDE is protected"),
-            ("listeners=SSL://:1", "listeners has one with TLS, and there is no certificate"),
-            ("listeners=SASL_PLAINTEXT://:1", "listeners has one for users with passwords"),
-            ("authorization=enforce", "authorization protects nothing"),
-            ("ssl.client.auth=required", "ssl.client.auth needs the authority"),
+            ("listeners=OUTSIDE://:1", "listeners has no security protocol for OUTSIDE"),
+            ("listeners=SSL://:1", "listeners includes a TLS listener, but no certificate"),
+            ("listeners=SASL_PLAINTEXT://:1", "listeners includes a SASL listener"),
+            ("authorization=enforce", "authorization is ineffective"),
+            ("ssl.client.auth=required", "ssl.client.auth requires a CA certificate"),
             (
                 "sasl.oauthbearer.jwks.endpoint.url=/k",
-                "sasl.oauthbearer.jwks.endpoint.url would let in"
+                "sasl.oauthbearer.jwks.endpoint.url would accept tokens"
             ),
         ])
     func settingsThatContradictEachOtherStopTheStart(setting: String, problem: String) {
@@ -303,7 +320,7 @@ private func complaint(
         #expect(complaint(controller + "listeners=b:9093") == "started")
         #expect(
             complaint(controller + "listeners=b:0")
-                == "a.properties:4: port 0 leaves open where others reach controller 1; "
+                == "a.properties:4: controller 1 can't advertise port 0; "
                 + "choose a port, such as 9093")
         #expect(
             complaint(
