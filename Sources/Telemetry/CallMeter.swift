@@ -1,12 +1,12 @@
 internal import Essentials
 internal import Synchronization
 
-/// Counts and times the calls of one event loop.
+/// Counts and times the requests of one event loop.
 ///
-/// Counting takes no lock and no atomic exchange, since nobody else counts here: it costs as much as with plain
-/// integers. Any thread may read, also while the loop hangs.
+/// Only that loop writes, so an update needs no lock or atomic read-modify-write and is as cheap as a plain increment.
+/// Any thread may read, even while the loop is stalled.
 ///
-/// `@unchecked Sendable`: the cells are atomic, and all else is constant.
+/// `@unchecked Sendable`: the cells are atomic, and everything else is constant.
 package final class CallMeter: @unchecked Sendable {
     private typealias Cell = Atomic<Int>
 
@@ -17,7 +17,7 @@ package final class CallMeter: @unchecked Sendable {
 
     private let cells: UnsafeMutablePointer<Cell>
     private let methodCount: Int
-    // A lock, because errors are counted by name; not many calls should fail.
+    // Errors are counted by name, which needs a lock. They should be rare.
     private let errors = Mutex<[Int: [String: Int]]>([:])
 
     init(methodCount: Int) {
@@ -32,14 +32,14 @@ package final class CallMeter: @unchecked Sendable {
         cells.deallocate()
     }
 
-    /// A call has been answered; on the meter's event loop, like all that follows.
+    /// Records a completed request; like all updates, only on the meter's event loop.
     package func ended(_ method: Int, nanoseconds: Int64) {
         let first = method * Self.cellsPerMethod
         add(1, to: first + DurationHistogram.prometheus.bucket(of: nanoseconds))
         add(Int(max(0, nanoseconds)), to: first + Self.bucketCount)
     }
 
-    /// - Parameter error: the name of what a call failed with.
+    /// Counts a failed request under the name of its error.
     package func failed(_ method: Int, _ error: String) {
         errors.withLock { $0[method, default: [:]][error, default: 0] += 1 }
     }

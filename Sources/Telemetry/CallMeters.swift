@@ -1,29 +1,29 @@
 internal import Essentials
 internal import Synchronization
 
-/// Counts the calls that come to a node by one protocol: how long they take, and what they fail with.
+/// The latency and error metrics of the requests that a node receives over one protocol.
 package final class CallMeters: Sendable {
     package static let duration = Metric.histogram(
-        "millrace_call_duration_seconds",
-        "How long calls took from their first byte until they were answered, without what they waited for new records."
+        "millrace_request_duration_seconds",
+        "Time from a request's first byte to its response, excluding time spent waiting for new records."
     )
     package static let errors = Metric.counter(
-        "millrace_call_errors_total", "Calls that failed, by the name of the error.")
+        "millrace_request_errors_total", "Failed requests, by error name.")
     package static let openStreams = Metric.gauge(
-        "millrace_open_streams", "Calls under way that last for as long as both sides want.")
+        "millrace_open_streams", "Number of open streaming calls.")
 
     private let protocolName: String
     private let methods: [String]
-    // A lock, because event loops come here for their meters, with each new connection.
+    // Locked because event loops look up their meter for each new connection.
     private let meters = Mutex<[ObjectIdentifier: CallMeter]>([:])
 
-    /// - Parameter methods: their names; a method is known to the meters by its place here.
+    /// - Parameter methods: The method names. Meters identify a method by its index in this array.
     package init(protocol name: String, methods: [String]) {
         protocolName = name
         self.methods = methods
     }
 
-    /// The meter of one event loop.
+    /// Returns the meter of an event loop, creating it if necessary.
     package func meter(of eventLoop: AnyObject) -> CallMeter {
         meters.withLock { meters in
             let id = ObjectIdentifier(eventLoop)
@@ -34,7 +34,7 @@ package final class CallMeters: Sendable {
         }
     }
 
-    /// Adds what was counted on all event loops; nothing for methods that nobody has called.
+    /// Adds the totals of all event loops, omitting methods that were never called.
     package func collect(into samples: inout MetricSamples) {
         let meters = meters.withLock { Array($0.values) }
         for (method, name) in methods.enumerated() {

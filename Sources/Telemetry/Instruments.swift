@@ -2,7 +2,7 @@ internal import CoreMetrics
 internal import Essentials
 internal import Synchronization
 
-/// What is behind a counter, gauge or timer of swift-metrics.
+/// The storage behind a swift-metrics counter, gauge or timer.
 protocol Instrument: AnyObject, Sendable {
     var kind: Metric.Kind { get }
     func add(to samples: inout MetricSamples, _ metric: Metric, _ labels: MetricSamples.Labels)
@@ -21,7 +21,7 @@ final class CountingInstrument: CounterHandler, Instrument {
     }
 }
 
-/// Keeps the last value.
+/// A gauge that stores the last recorded value.
 final class GaugeInstrument: RecorderHandler, Instrument {
     private let bits = Atomic<UInt64>(0)
 

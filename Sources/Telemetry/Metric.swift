@@ -1,12 +1,12 @@
 internal import Essentials
 
-/// One thing that is measured, under the name by which Prometheus knows it.
+/// The name, type and help text of a Prometheus metric.
 ///
-/// Names follow Prometheus' conventions (https://prometheus.io/docs/practices/naming/): the unit at the end, in
-/// seconds or bytes, and `_total` after that for what only grows.
+/// Names follow https://prometheus.io/docs/practices/naming/: they end in the base unit (seconds or bytes), followed by
+/// `_total` for counters.
 package struct Metric: Sendable, Hashable {
     package enum Kind: String, Sendable {
-        /// Only grows, from 0 at the start of the process.
+        /// Increases monotonically from 0 at process start.
         case counter
         case gauge
         case histogram
@@ -14,11 +14,11 @@ package struct Metric: Sendable, Hashable {
 
     package let name: String
     package let kind: Kind
-    /// What it says, in a sentence.
+    /// A one-sentence description.
     package let help: String
 
     package static func counter(_ name: String, _ help: String) -> Metric {
-        invariant(name.hasSuffix("_total"), "the counter \(name) has to end in _total")
+        invariant(name.hasSuffix("_total"), "the counter \(name) must end in _total")
         return Metric(name: name, kind: .counter, help: help)
     }
 

@@ -1,9 +1,8 @@
 package import Essentials
 
-/// What was measured at one moment, as Prometheus reads it.
+/// The samples of one scrape, in version 0.0.4 of the Prometheus text format.
 ///
-/// The text is of version 0.0.4 of its format:
-/// https://prometheus.io/docs/instrumenting/exposition_formats/#text-based-format
+/// See https://prometheus.io/docs/instrumenting/exposition_formats/#text-based-format.
 package struct MetricSamples: Sendable {
     package typealias Labels = [(name: String, value: String)]
 
@@ -19,7 +18,7 @@ package struct MetricSamples: Sendable {
 
     package init() {}
 
-    /// - Parameter labels: differ from those of every other sample of `metric`.
+    /// - Parameter labels: The labels, which must be unique among the samples of `metric`.
     package mutating func add(_ metric: Metric, _ value: some BinaryInteger, _ labels: Labels = [])
     {
         addLine(metric, "", labels, "\(value)")
@@ -84,7 +83,7 @@ package struct MetricSamples: Sendable {
 }
 
 extension MetricSamples: CustomStringConvertible {
-    /// The page that Prometheus gets.
+    /// The body of the `/metrics` response.
     package var description: String {
         families.reduce(into: "") { text, family in
             let name = family.metric.name

@@ -1,10 +1,10 @@
 package import CoreMetrics
 internal import Synchronization
 
-/// Keeps what code counts and measures through swift-metrics, until somebody reads it.
+/// A swift-metrics backend that stores values until they are scraped.
 ///
-/// This is for what happens now and then, from any thread: each change is atomic or takes a lock. What happens with
-/// every call is counted by `CallMeter`, and what can be looked up when it is asked for is not kept at all.
+/// Use it for infrequent events from any thread: each update is atomic or takes a lock. Per-request metrics use
+/// `CallMeter`, and values that can be read at scrape time are not stored.
 package final class MetricsRegistry: MetricsFactory {
     private struct Series: Hashable {
         var name: String
@@ -21,12 +21,12 @@ package final class MetricsRegistry: MetricsFactory {
         var entries: [Series: Entry] = [:]
     }
 
-    // A lock, because instruments are made on any thread; not needed to use them.
+    // Locked because any thread may create an instrument. Updates do not take this lock.
     private let state = Mutex(State())
 
     package init() {}
 
-    /// A counter of `metric`; everybody who asks for the same labels counts the same one.
+    /// Returns the counter of `metric`, which is shared by all callers with the same labels.
     package func counter(_ metric: Metric, _ labels: MetricSamples.Labels = []) -> Counter {
         declare(metric)
         return Counter(label: metric.name, dimensions: labels.map { ($0, $1) }, factory: self)
@@ -36,7 +36,7 @@ package final class MetricsRegistry: MetricsFactory {
         state.withLock { $0.metrics[metric.name] = metric }
     }
 
-    /// Adds all that was counted and measured.
+    /// Adds the current values of all instruments.
     package func collect(into samples: inout MetricSamples) {
         let state = state.withLock { $0 }
         let entries = state.entries.sorted {
@@ -82,7 +82,7 @@ package final class MetricsRegistry: MetricsFactory {
         return state.withLock { state in
             if let made = state.entries[series]?.instrument as? Made { return made }
             let made = make()
-            // Under one name there can't be two kinds: the first is kept, and the other counts for nobody.
+            // A name has only one kind. The first wins, and a conflicting instrument is not exported.
             let isOfOtherKind = state.entries.contains {
                 $0.key.name == name && $0.value.instrument.kind != made.kind
             }
@@ -99,7 +99,7 @@ package final class MetricsRegistry: MetricsFactory {
         }
     }
 
-    /// Libraries may call their metrics what they like; Prometheus takes letters, digits and underscores.
+    /// Converts a label to a valid Prometheus name of letters, digits and underscores.
     private static func prometheusName(_ name: String) -> String {
         let isFirstDigit = name.utf8.first.map { (UInt8(ascii: "0")...UInt8(ascii: "9")) ~= $0 }
         return (isFirstDigit == true ? "_" : "")

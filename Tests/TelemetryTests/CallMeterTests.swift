@@ -19,7 +19,7 @@ struct CallMeterTests {
         let lines = "\(samples)".split(separator: "\n")
         #expect(
             lines.contains(
-                "millrace_call_duration_seconds_count{protocol=\"kafka\",method=\"Produce\"} 2"))
+                "millrace_request_duration_seconds_count{protocol=\"kafka\",method=\"Produce\"} 2"))
         #expect(
             lines.last?.hasSuffix("method=\"Produce\",error=\"NOT_LEADER_OR_FOLLOWER\"} 2") == true)
         #expect(!"\(samples)".contains("Fetch"))

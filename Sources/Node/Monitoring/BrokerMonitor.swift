@@ -115,7 +115,7 @@ final class BrokerMonitor: Monitor {
 
     private func add(_ measures: ReplicaMeasures, to samples: inout MetricSamples) {
         let states = [
-            ("leading", measures.leading), ("following", measures.following),
+            ("leader", measures.leading), ("follower", measures.following),
             ("offline", measures.offline), ("waiting", measures.others),
         ]
         for (state, count) in states {

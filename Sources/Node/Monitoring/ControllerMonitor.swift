@@ -142,7 +142,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
 
     private func add(_ image: MetadataImage, to samples: inout MetricSamples) {
         let serving = image.brokers.values.count { !$0.fenced }
-        samples.add(NodeMetrics.brokers, serving, [("state", "serving")])
+        samples.add(NodeMetrics.brokers, serving, [("state", "active")])
         samples.add(NodeMetrics.brokers, image.brokers.count - serving, [("state", "fenced")])
         let health = ClusterHealth(image)
         samples.add(NodeMetrics.partitions, health.partitions)

@@ -1,10 +1,10 @@
 internal import Telemetry
 
-/// Every metric of a node but for those of calls, which are in `CallMeters`.
+/// All metrics of a node except the request metrics, which are in `CallMeters`.
 ///
-/// Deploy/README.md explains them to operators.
+/// Deploy/README.md describes monitoring for operators.
 enum NodeMetrics {
-    // MARK: The process; under the names that Prometheus' own libraries use
+    // MARK: Process, with the standard Prometheus names
 
     static let cpuTime = Metric.counter(
         "process_cpu_seconds_total", "User and system CPU time spent in seconds.")
@@ -16,91 +16,88 @@ enum NodeMetrics {
     static let startTime = Metric.gauge(
         "process_start_time_seconds", "Start time of the process since unix epoch in seconds.")
 
-    // MARK: Every node
+    // MARK: All nodes
 
     static let info = Metric.gauge(
-        "millrace_node_info", "Always 1; the labels say what the node is.")
+        "millrace_node_info", "Always 1; the labels identify the node.")
     static let ready = Metric.gauge(
-        "millrace_ready", "Whether the node serves, as /readyz says it.")
+        "millrace_ready", "Whether the node is ready, as reported by /readyz.")
     static let connections = Metric.gauge(
-        "millrace_connections", "Open connections of clients and other nodes.")
+        "millrace_connections", "Open connections from clients and other nodes.")
     static let certificateExpiry = Metric.gauge(
         "millrace_certificate_expiry_timestamp_seconds",
-        "When the TLS certificates in a file expire, in seconds since 1970.")
+        "Expiry time of the TLS certificates in a file, in seconds since the Unix epoch.")
     static let metadataOffset = Metric.gauge(
-        "millrace_metadata_offset", "Up to where the node has applied the metadata log.")
+        "millrace_metadata_offset", "Offset up to which the node has applied the metadata log.")
     static let knowsLeader = Metric.gauge(
-        "millrace_quorum_leader_known", "Whether the node knows a leader of the metadata quorum.")
+        "millrace_quorum_leader_known",
+        "Whether the node knows the leader of the metadata quorum.")
 
-    // MARK: The quorum, as its leader sees it
+    // MARK: Metadata quorum, reported by its leader
 
     static let voterLag = Metric.gauge(
         "millrace_quorum_voter_lag_records",
-        "Metadata records that a voter lacks, as the quorum's leader knows.")
+        "Metadata records by which a voter lags behind the quorum leader.")
     static let voterSilence = Metric.gauge(
-        "millrace_quorum_voter_silence_seconds",
-        "How long the quorum's leader has heard nothing of a voter.")
+        "millrace_quorum_voter_last_contact_seconds",
+        "Time since the quorum leader last had contact with a voter.")
     static let voters = Metric.gauge(
-        "millrace_quorum_voters", "The number of voters of the metadata quorum.")
+        "millrace_quorum_voters", "Number of voters in the metadata quorum.")
     static let voterDirectoryMismatch = Metric.gauge(
         "millrace_quorum_voter_directory_mismatch",
-        "Whether a controller runs with this voter's node id and another directory id, and so has no vote."
+        "Whether a controller has this voter's node ID but another directory ID, and so can't vote."
     )
 
-    // MARK: The cluster, as the active controller sees it; other nodes don't have these
+    // MARK: Cluster, reported only by the active controller
 
     static let activeController = Metric.gauge(
         "millrace_controller_active", "Whether this controller is the active one.")
     static let brokers = Metric.gauge(
-        "millrace_cluster_brokers", "Registered brokers, by whether they serve or are fenced.")
+        "millrace_cluster_brokers", "Registered brokers, by state (active or fenced).")
     static let partitions = Metric.gauge(
-        "millrace_cluster_partitions", "Partitions of all topics.")
+        "millrace_cluster_partitions", "Total number of partitions.")
     static let underReplicated = Metric.gauge(
         "millrace_cluster_under_replicated_partitions",
-        "Partitions that lack an in-sync replica.")
+        "Partitions with at least one replica that is not in sync.")
     static let underMinISR = Metric.gauge(
         "millrace_cluster_under_min_isr_partitions",
-        "Partitions with fewer in-sync replicas than acks=all writes need.")
+        "Partitions with fewer in-sync replicas than min.insync.replicas.")
     static let offline = Metric.gauge(
         "millrace_cluster_offline_partitions", "Partitions without a leader.")
     static let elections = Metric.counter(
-        "millrace_elections_total",
-        "Leaders that this controller has elected, by the reason.")
+        "millrace_elections_total", "Partition leader elections by this controller, by reason.")
 
-    // MARK: A broker's partitions
+    // MARK: Replicas and topics
 
     static let replicas = Metric.gauge(
-        "millrace_replicas", "Replicas on this broker, by what they do.")
+        "millrace_replicas", "Replicas on this broker, by state.")
     static let followerLag = Metric.gauge(
         "millrace_follower_lag_records",
-        "The most records that a follower lacks of a partition that this broker leads.")
+        "Maximum lag of a follower in records, over the partitions that this broker leads.")
     static let followerLagTime = Metric.gauge(
         "millrace_follower_lag_seconds",
-        "How long a follower has not caught up with a partition that this broker leads.")
+        "Maximum time since a follower last caught up, over the partitions that this broker leads.")
     static let waitingWrites = Metric.gauge(
-        "millrace_waiting_writes", "Writes that wait for replicas or for the disk.")
+        "millrace_pending_produce_requests", "Partition writes waiting for replication or fsync.")
     static let waitingFetches = Metric.gauge(
-        "millrace_waiting_fetches", "Fetches that wait for new records.")
+        "millrace_pending_fetch_requests", "Fetches waiting for new records.")
     static let topicSize = Metric.gauge(
-        "millrace_topic_size_bytes",
-        "The logs of the partitions of a topic that this broker leads.")
+        "millrace_topic_size_bytes", "Total size of a topic's partitions that this broker leads.")
     static let topicReceived = Metric.counter(
-        "millrace_topic_received_bytes_total",
-        "Records of a topic that clients have written here.")
+        "millrace_topic_received_bytes_total", "Bytes produced to a topic on this broker.")
     static let topicSent = Metric.counter(
-        "millrace_topic_sent_bytes_total", "Records of a topic that clients have read here.")
+        "millrace_topic_sent_bytes_total", "Bytes consumed from a topic on this broker.")
     static let topicRequests = Metric.counter(
-        "millrace_topic_requests_total",
-        "Requests of clients that have written or read records of a topic here.")
+        "millrace_topic_requests_total", "Produce and fetch requests for a topic on this broker.")
 
     // MARK: Consumer groups that a broker coordinates
 
     static let groupLag = Metric.gauge(
         "millrace_group_lag_records",
-        "Records of a topic that a consumer group has yet to read and commit.")
+        "Records of a topic beyond a consumer group's committed offsets.")
     static let groupLagTime = Metric.gauge(
         "millrace_group_lag_seconds",
-        "How long the oldest of these records has been there.")
+        "Age of the oldest record of a topic beyond a consumer group's committed offsets.")
 
     // MARK: Share groups that a broker coordinates
 
@@ -109,61 +106,58 @@ enum NodeMetrics {
         "Records of a topic that a share group has read and not finished; "
             + "share.coordinator.max.unfinished.records limits their sum.")
     static let shareGroupDelayed = Metric.gauge(
-        "millrace_share_group_delayed_records", "Unfinished records that are not due yet.")
+        "millrace_share_group_delayed_records", "Unfinished records whose delivery is delayed.")
     static let shareGroupBlocked = Metric.gauge(
         "millrace_share_group_blocked_partitions",
         "Partitions of a topic in which a share group is blocked, by reason; absent if there are none."
     )
     static let blockedShareGroups = Metric.gauge(
         "millrace_share_groups_blocked",
-        "Share groups that are blocked in some partition, by reason.")
+        "Share groups with at least one blocked partition, by reason.")
 
-    // MARK: The memory budget
+    // MARK: Memory budget
 
     static let poolUsage = Metric.gauge(
-        "millrace_memory_pool_bytes", "Memory that a node holds for clients, by pool.")
+        "millrace_memory_pool_bytes", "Memory in use, by pool.")
     static let poolLimit = Metric.gauge(
-        "millrace_memory_pool_limit_bytes", "The most that a memory pool holds.")
+        "millrace_memory_pool_limit_bytes", "Capacity of a memory pool.")
     static let poolExhaustedTime = Metric.gauge(
         "millrace_memory_pool_exhausted_seconds",
-        "For how long a memory pool has been so full that clients wait or are closed; 0 if it is not."
-    )
+        "Time for which a memory pool has been exhausted; 0 if it is not.")
     static let poolEvictions = Metric.counter(
-        "millrace_memory_pool_evictions_total", "Connections that were closed to free memory.")
+        "millrace_memory_pool_evictions_total", "Connections closed to free memory.")
     static let poolRefusals = Metric.counter(
-        "millrace_memory_pool_refusals_total", "Requests that were refused for lack of memory.")
+        "millrace_memory_pool_rejections_total", "Requests rejected for lack of memory.")
 
     static let requestMemory = Metric.gauge(
         "millrace_request_memory_bytes",
-        "Memory that requests take up until they are answered; queued.max.request.bytes is its limit."
-    )
+        "Memory held by in-flight requests, limited by queued.max.request.bytes.")
     static let answerMemory = Metric.gauge(
-        "millrace_answer_memory_bytes",
-        "Memory that responses take up until they are sent; queued.max.response.bytes is its limit."
-    )
+        "millrace_response_memory_bytes",
+        "Memory held by unsent responses, limited by queued.max.response.bytes.")
 
-    // MARK: What a broker has little of
+    // MARK: Broker resources
 
     static let clientState = Metric.gauge(
         "millrace_client_state_bytes",
-        "Estimated memory for groups, transactions and producer ids, by kind.")
+        "Estimated memory for groups, transactions and producer state, by kind.")
     static let clientStateLimit = Metric.gauge(
-        "millrace_client_state_limit_bytes", "The limit on that memory, by kind.")
+        "millrace_client_state_limit_bytes", "Limit on millrace_client_state_bytes, by kind.")
     static let limitRefusals = Metric.counter(
-        "millrace_limit_refusals_total",
-        "Requests that were refused because they would exceed a limit on state, by its setting.")
+        "millrace_limit_rejections_total",
+        "Requests rejected because they would exceed a limit on client state, by setting.")
     static let loopDelay = Metric.gauge(
         "millrace_event_loop_delay_seconds",
-        "How long an event loop let new work wait when this was measured.")
+        "Scheduling delay of an event loop, sampled at scrape time.")
     static let directoryState = Metric.gauge(
         "millrace_log_directory_usable",
-        "Whether records can be written to a log directory: not if its disk has failed or is full.")
+        "Whether a log directory is writable; 0 if its disk has failed or is full.")
     static let directorySize = Metric.gauge(
-        "millrace_log_directory_size_bytes", "The size of the file system of a log directory.")
+        "millrace_log_directory_size_bytes", "Size of a log directory's file system.")
     static let directoryFree = Metric.gauge(
-        "millrace_log_directory_free_bytes", "What is free in the file system of a log directory.")
+        "millrace_log_directory_free_bytes", "Free space in a log directory's file system.")
     static let directoryFullIn = Metric.gauge(
-        "millrace_log_directory_full_in_seconds",
-        "When a log directory will be full if it goes on filling as in the last hour; infinite if it does not fill."
+        "millrace_log_directory_time_to_full_seconds",
+        "Estimated time until a log directory is full, at the last hour's rate; +Inf if it is not filling."
     )
 }
