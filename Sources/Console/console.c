@@ -1,5 +1,5 @@
-// Takes the console's files into the binary. A change of one of them has this file compiled again; a new one needs its
-// array and its line in the list below. (SwiftPM's own `embedInCode` has the Swift compiler read each byte as a literal.)
+// Embeds the console's files in the binary. Editing one recompiles this file. A new file needs an array and an entry in
+// the list below. (SwiftPM's `embedInCode` makes the Swift compiler parse each byte as a literal.)
 #include "console.h"
 
 #pragma clang diagnostic ignored "-Wc23-extensions"
@@ -37,8 +37,8 @@ static const unsigned char main_js[] = {
 static const unsigned char nodes_js[] = {
 #embed "Files/nodes.js"
 };
-static const unsigned char parts_css[] = {
-#embed "Files/parts.css"
+static const unsigned char components_css[] = {
+#embed "Files/components.css"
 };
 static const unsigned char queues_js[] = {
 #embed "Files/queues.js"
@@ -77,7 +77,7 @@ static const millrace_console_file files[] = {
     {"index.html", index_html, sizeof index_html},
     {"main.js", main_js, sizeof main_js},
     {"nodes.js", nodes_js, sizeof nodes_js},
-    {"parts.css", parts_css, sizeof parts_css},
+    {"components.css", components_css, sizeof components_css},
     {"queues.js", queues_js, sizeof queues_js},
     {"record.js", record_js, sizeof record_js},
     {"records.js", records_js, sizeof records_js},

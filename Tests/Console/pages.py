@@ -24,9 +24,9 @@ def every_page(tab, cluster):
     tab.open("groups/billing", "Next record", "stable", re.compile(r"orders:\d.*orders:\d"))
     tab.look("group")
     tab.run_commands()
-    tab.open("groups/archive", "Nobody reads now", "customer-", "falls behind")
+    tab.open("groups/archive", "No active members", "customer-", "falling behind")
     tab.look("group-behind", variants=False)
-    tab.open("groups", "billing", "archive", "falls behind")
+    tab.open("groups", "billing", "archive", "falling behind")
     tab.look("groups")
     tab.run_commands()
 
@@ -38,7 +38,7 @@ def every_page(tab, cluster):
     assert tab.page.url.endswith("#/topics?show=lag")
 
     tab.open("topics/orders", "in sync", "archive", rate)
-    expect(tab.card("Configs that differ").locator("li:visible")).to_have_text([re.compile(r"retention\.ms3 days")])
+    expect(tab.card("Config overrides").locator("li:visible")).to_have_text([re.compile(r"retention\.ms3 days")])
     tab.look("topic")
     tab.run_commands()
 
@@ -46,11 +46,11 @@ def every_page(tab, cluster):
     tab.look("nodes")
     tab.run_commands()
 
-    tab.open("access?user=alice&operation=read&type=topic&name=orders", "Denied: alice may not read", "No rules")
+    tab.open("access?user=alice&operation=read&type=topic&name=orders", "Denied: alice may not read", "No ACLs")
     tab.run_commands()
-    tab.open("topics/nowhere", "There is no topic")
+    tab.open("topics/nowhere", "does not exist")
     tab.open("groups/nobody", "There is no group")
-    tab.open("%zz", "There is no such page")
+    tab.open("%zz", "Page not found")
     tab.open("", "All is well")
     tab.look("home")
 
@@ -75,7 +75,7 @@ def live_tail(tab, cluster):
     first.locator("summary").click()
     tab.sees("Value · JSON", '"status": ')
     tab.press("Resume")
-    tab.sees("waits while you read")
+    tab.sees("paused while you read")
     tab.look("records")
     tab.run_commands()
 
@@ -97,10 +97,10 @@ def search(tab, cluster):
         ({"key": "needle"}, 3), ({"header": "trace=t=1"}, 1), ({"json": "items[*].sku=rare-2"}, 1),
         ({"from": at(10), "to": at(14), "partition": 1}, 4), ({"text": "absent"}, 0), ({"text": "rare-"}, 3),
     ]:
-        tab.open("records/ledger", "Newest records")
+        tab.open("records/ledger", "Latest records")
         tab.fill(tab.main, **conditions)
         tab.page.keyboard.press("Enter")
-        tab.sees("Looked through")
+        tab.sees("Scanned")
         expect(tab.main.locator(ROWS)).to_have_count(hits)
         printed = shell(tab.command_lines()[0], codes=(0,) if hits else (0, 1))
         assert len(printed.splitlines()) == hits, printed
@@ -113,10 +113,10 @@ def search(tab, cluster):
     # A search with many hits waits, and goes on without losing or repeating one.
     tab.open("records/ledger?text=order&partition=0", "100 hits so far", "Stopped at")
     for hits in "200 hits so far", "300 hits so far", "399 hits":
-        tab.press("Go on")
+        tab.press("Continue")
         tab.sees(hits)
     expect(tab.main.locator(ROWS)).to_have_count(399)
-    tab.open("records/ledger?from=yesterday", "is not a time")
+    tab.open("records/ledger?from=yesterday", "is not a valid time")
 
 
 def hostile_contents(tab, cluster):
@@ -136,20 +136,20 @@ def hostile_contents(tab, cluster):
     expect(tab.main.locator(ROWS)).to_have_count(5)
     for summary in tab.main.locator("summary").all():
         summary.click()
-    tab.sees('"id": 12345678901234567890', "\\u001b[2J\\u202e", "00f0  f0 f1", "only the beginning")
+    tab.sees('"id": 12345678901234567890', "\\u001b[2J\\u202e", "00f0  f0 f1", "is truncated")
     tab.look("hostile", variants=False)
 
     tab.open("records/-odd/0/0", "<script>")
     assert json.loads(shell(tab.command_lines()[0]))["key"] == attack
-    assert json.loads(shell(tab.copied("Copy as curl: read")))["hits"][0]["record"]["key"] == record["key"]
-    shell(tab.copied("Copy as curl: write again"))
+    assert json.loads(shell(tab.copied("Copy as curl: fetch")))["hits"][0]["record"]["key"] == record["key"]
+    shell(tab.copied("Copy as curl: produce"))
     assert {name: cluster.records("-odd", offset=5)[0][name] for name in record} == record
 
     for group in attack, "-a/b?c#d%\u202e":
         cluster.commit(group, "-odd", [0])
         tab.open("groups", group[:6])
         tab.main.get_by_role("link", name=group[:6]).click()
-        tab.sees("Next record", "Nobody reads now")
+        tab.sees("Next record", "No active members")
         expect(tab.main.locator("img, script")).to_have_count(0)
         tab.look("hostile-group", variants=False)
         tab.run_commands()
@@ -183,7 +183,7 @@ def topic_by_keyboard(tab, cluster):
         raise AssertionError(f"the keyboard does not reach {text}")
 
     tab.page.goto("about:blank")
-    tab.open("", "What changed")
+    tab.open("", "Recent events")
     tab_to("Topics")
     tab.sees("by partition")
     keys.press("/")
@@ -198,7 +198,7 @@ def topic_by_keyboard(tab, cluster):
     keys.type("typed")
     tab.sees("Creates typed", within=tab.dialog)
     tab_to("Create topic")
-    tab.sees("Configs that differ")
+    tab.sees("Config overrides")
     assert cluster.topic("typed")
 
 
@@ -218,13 +218,13 @@ def topic_changes(tab, cluster):
     tab.fill(name="notes", partitions=2, replicas=9)
     expect(tab.dialog.locator(".note.bad")).to_be_visible()
     tab.fill(replicas=2, configs="segment.ms=3600000")
-    create = tab.confirm("Creates notes with 2 partitions. Each record is kept on 2 brokers.")
+    create = tab.confirm("Creates notes with 2 partitions. Each record is replicated to 2 brokers.")
     tab.sees("segment.ms", "60 min", "in sync")
     assert state() == (2, {"segment.ms": "3600000"})
 
     tab.press("Alter")
     tab.fill(partitions=3, configs="retention.ms=86400000")
-    tab.sees("Records beyond this will be deleted", within=tab.dialog)
+    tab.sees("Records beyond this limit will be permanently deleted", within=tab.dialog)
     tab.look("alter")
     alter = tab.confirm("Adds 1 partition", "from 7 days to 24 hours")
     eventually("the topic is altered", lambda: state() == (3, {"retention.ms": "86400000"}))
@@ -232,7 +232,7 @@ def topic_changes(tab, cluster):
     cluster.call("Broker/ListOffsets", topic="notes", partition=1, latest=True)
     cluster.call("Broker/ListOffsets", topic="notes", partition=2, latest=True)
     tab.open("records/notes", "No records yet")
-    tab.press("Write a record")
+    tab.press("Produce a record")
     tab.fill(key="it's", value="two\nlines", partition=1, headers="from=a test")
     produce = tab.confirm("Appends 9 B of text to partition 1")
     tab.sees("two lines")
@@ -271,28 +271,28 @@ def reset_offsets(tab, cluster):
     # A preview that no longer holds is made again, and is not carried out.
     cluster.commit("audit", "ledger", [399] * 3)
     tab.press("Reset offsets", tab.dialog)
-    tab.sees("Nothing was done", within=tab.dialog)
+    tab.sees("Nothing was applied", within=tab.dialog)
     assert cluster.offsets("audit") == [399] * 3
     line = tab.confirm("Replays 1,047 records")
     assert cluster.offsets("audit") == [50] * 3
     tab.sees("1,050")
 
     tab.press("Reset offsets")
-    tab.dialog.get_by_label("Go on").select_option("latest")
+    tab.dialog.get_by_label("Reset to").select_option("latest")
     tab.confirm("Skips 1,050 records")
     assert cluster.offsets("audit") == [400] * 3
     shell(line)
     assert cluster.offsets("audit") == [50] * 3
 
     tab.press("Delete")
-    line = tab.confirm("Forgets how far the group has read in 3 partitions")
+    line = tab.confirm("Deletes the committed offsets of 3 partitions")
     assert "audit" not in [group["group"] for group in cluster.call("Groups/ListGroups")["groups"]]
     cluster.commit("audit", "ledger", [0])
     shell(line)
 
     tab.open("groups/billing", "stable")
     tab.press("Reset offsets")
-    tab.sees("only while nobody reads", within=tab.dialog)
+    tab.sees("only while the group is empty", within=tab.dialog)
     expect(tab.dialog.locator("button.primary")).to_have_attribute("aria-disabled", "true")
     tab.cancel()
 
@@ -317,26 +317,26 @@ def queue(tab, cluster):
 
     tab.open("groups", "mailers")
     tab.main.get_by_role("link", name="mailers").click()
-    tab.sees("mailer-1", "no such mailbox", "Waiting7", "Held2", "Given up1")
+    tab.sees("mailer-1", "no such mailbox", "Waiting7", "Acquired2", "Discarded1")
     tab.sees("jobs · 0:1", within=tab.card("Dead letters"))
     tab.look("queue")
     tab.run_commands()
-    tab.press("Deliver again")
-    line = tab.confirm("get 1 record again")
-    tab.sees("No dead letter waits")
+    tab.press("Redeliver")
+    line = tab.confirm("Redelivers 1 record")
+    tab.sees("No dead letters are awaiting")
     eventually("the record comes again", lambda: 1 in acquire(10))
     shell(line)
 
     tab.press("Configure")
     tab.fill(maxDeliveries=7)
-    shell(tab.confirm("given up after delivery number 7"))
-    tab.sees("7 at most")
+    shell(tab.confirm("discarded after delivery number 7"))
+    tab.sees("Delivery limit7")
 
 
 def killed_broker(tab, cluster):
     tab.open("", "All is well")
     cluster.kill(3)
-    tab.sees(re.compile("[Bb]roker 3"), within=tab.main.locator(".verdict"))
+    tab.sees(re.compile("[Bb]roker 3"), within=tab.main.locator(".health"))
     expect(tab.main.locator(".timeline .bad", has_text="broker 3").first).to_be_visible()
     tab.look("home-trouble")
     tab.open("topics", "under-replicated")
@@ -355,10 +355,10 @@ def cordon_and_drain(tab, cluster):
     card = tab.card("Broker 4")
     tab.open("nodes", "Broker 4")
     tab.press("Cordon", card)
-    cordon = tab.confirm("gets no new replicas")
+    cordon = tab.confirm("will receive no new replicas")
     assert cluster.broker(4).get("cordoned")
     tab.press("Uncordon", card)
-    uncordon = tab.confirm("gets new replicas again")
+    uncordon = tab.confirm("will receive new replicas again")
     assert not cluster.broker(4).get("cordoned")
     shell(f"{cordon} && {uncordon}")
 
@@ -376,12 +376,12 @@ def own_broker_killed(tab, cluster):
     tab.open("", "All is well")
     cluster.kill(1)
     banner = tab.page.locator("#connection")
-    tab.sees("has not answered since", "broker 2", within=banner)
-    tab.sees("The state of the cluster is not known")
+    tab.sees("has been unreachable since", "broker 2", within=banner)
+    tab.sees("Cluster health is unknown")
     tab.look("cut-off", variants=False)
     cluster.start(1)
     expect(banner).to_be_empty()
-    expect(tab.main).not_to_contain_text("is not known")
+    expect(tab.main).not_to_contain_text("is unknown")
 
 
 STEPS = [

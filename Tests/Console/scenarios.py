@@ -36,7 +36,7 @@ def empty_cluster(tab):
     tab.open("groups", "No consumer groups yet", "No queues yet")
     tab.look("groups-empty", variants=False)
     tab.open("nodes", "Broker 1", "leader")
-    tab.open("access", "Rules are not enforced", "No rules", "No users")
+    tab.open("access", "ACLs are not enforced", "No ACLs", "No users")
 
 
 def busy_cluster(browser):
@@ -79,7 +79,7 @@ def many_topics(browser):
 
         # Without a controller the pages still say what this broker knows.
         cluster.kill(1001)
-        tab.sees("ontroller", within=tab.main.locator(".verdict:not(.good)"))
+        tab.sees("ontroller", within=tab.main.locator(".health:not(.good)"))
         tab.open("nodes", "Broker 1", "Last known epoch", "down")
         tab.look("nodes-no-controller", variants=False)
 
@@ -111,11 +111,11 @@ def security(browser):
         tab.sees("No topics yet")
         tab.press("Create topic")
         tab.fill(name="mine")
-        tab.sees("You have no right to this", within=tab.dialog)
+        tab.sees("Permission denied", within=tab.dialog)
         tab.cancel()
         tab.open("groups", "No consumer groups yet")
         for view in "topics/orders", "records/orders", "records/orders?text=x", "groups/billing", "nodes", "access", "":
-            tab.open(view, "You have no right")
+            tab.open(view, "Permission denied")
         tab.look("home-no-rights", variants=False)
         tab.press("Sign out", session)
         tab.sees("Sign in to Millrace")
@@ -127,7 +127,7 @@ def security(browser):
         tab.sees("alice", within=session)
         tab.open("topics", "orders", "1 topic with")
         tab.open("records/orders", "No records yet")
-        tab.press("Write a record")
+        tab.press("Produce a record")
         tab.fill(value="from alice")
         tab.confirm("Appends")
         tab.sees("from alice")
@@ -138,12 +138,12 @@ def security(browser):
         sign_in("admin")
         tab.sees("admin", within=session)
         assert tab.page.evaluate("sessionStorage.length + localStorage.length + document.cookie.length") == 0
-        tab.open("access", "Rules are enforced", "read, write", "groups that begin with billing-", "10 MB/s")
+        tab.open("access", "ACLs are enforced", "read, write", "groups with prefix billing-", "10 MB/s")
         tab.fill(tab.main, user="alice", name="salaries")
         tab.press("Explain")
         tab.sees("Denied: alice may not read the topic salaries")
-        tab.sees("from 127.0.0.1", within=tab.card("Denied lately"))
-        expect(tab.card("Denied lately").locator("code")).to_have_count(0)
+        tab.sees("from 127.0.0.1", within=tab.card("Recent denials"))
+        expect(tab.card("Recent denials").locator("code")).to_have_count(0)
         tab.look("access")
         for line in tab.command_lines()[1:]:
             assert "admin-password" not in line

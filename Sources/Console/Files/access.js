@@ -1,4 +1,4 @@
-// Access: who may do what, and why somebody may or may not do something.
+// The access page: ACLs, users, quotas, recent denials and the permission checker.
 
 import { command, isSignedIn, session } from "./api.js";
 import { byName, capitalized, clock, count, rate } from "./format.js";
@@ -34,9 +34,9 @@ const operations = [
 ];
 const resourceTypes = ["topic", "group", "transactional-id", "cluster"];
 const modes = {
-  off: ["warn", "Rules are not enforced", "Everybody who can call this broker may do everything."],
-  log: ["warn", "Rules are only logged", "What they would deny is written to the broker's log, and allowed."],
-  enforce: ["good", "Rules are enforced", "What no rule allows is denied, except to super users."],
+  off: ["warn", "ACLs are not enforced", "Any client that can reach this broker can perform any operation."],
+  log: ["warn", "ACL violations are only logged", "The broker logs requests that ACLs would deny, and allows them."],
+  enforce: ["good", "ACLs are enforced", "Operations that no ACL allows are denied, except for super users."],
 };
 
 export function accessPage(page) {
@@ -47,9 +47,9 @@ export function accessPage(page) {
   const denials = page.poll(async () => (await page.call("Access/DescribeDenials")).denials ?? [], 5000);
   const { caller } = session;
   const { user, operation = "read", type = "topic", name, host } = page.query;
-  const isAsked = user && (name || type === "cluster");
-  const question = { user, operation, host, resourceType: type, resourceName: type === "cluster" ? "" : name };
-  const answer = isAsked && page.poll(() => page.call("Access/ExplainAccess", question), 10000);
+  const hasQuery = user && (name || type === "cluster");
+  const request = { user, operation, host, resourceType: type, resourceName: type === "cluster" ? "" : name };
+  const result = hasQuery && page.poll(() => page.call("Access/ExplainAccess", request), 10000);
   const [tone, mode, meaning] = modes[caller.authorization] ?? modes.enforce;
 
   function submit(event) {
@@ -60,39 +60,39 @@ export function accessPage(page) {
   return () => [
     heading("Access", { below: [badge(tone, mode), meaning] }),
     card(
-      "Why is something allowed or denied?",
+      "Check a permission",
       null,
       h(
         "form.stack",
         { onsubmit: submit },
         h(
-          "div.fields.question",
+          "div.fields.permission-check",
           field("User", "user", { value: user ?? (isSignedIn() ? caller.user : ""), required: true }),
           field("Operation", "operation", { value: operation, options: operations.map((option) => [option]) }),
-          field("Kind", "type", { value: type, options: resourceTypes.map((option) => [option]) }),
+          field("Resource type", "type", { value: type, options: resourceTypes.map((option) => [option]) }),
           field("Name", "name", { value: name, placeholder: "orders" }),
-          field("From the address", "host", { value: host, placeholder: "any" }),
+          field("Client address", "host", { value: host, placeholder: "any" }),
           h("button.primary", { id: "explain" }, "Explain"),
         ),
         h(
           "div",
           { role: "status" },
-          user && !isAsked && note("plain", h("p", `Give the name of the ${type}.`)),
-          answer && when(answer, (found) => explanation(question, found)),
+          user && !hasQuery && note("plain", h("p", `Enter the name of the ${type}.`)),
+          result && when(result, (found) => explanation(request, found)),
         ),
       ),
     ),
     when(access, (found) => [
-      card("Rules", found.acls.length > 0 && filterBox(page, "Filter rules"), ruleTable(page, found.acls)),
+      card("ACLs", found.acls.length > 0 && filterBox(page, "Filter ACLs"), ruleTable(page, found.acls)),
       card(
-        "Denied lately",
-        h("span.small.faint", "at this broker"),
+        "Recent denials",
+        h("span.small.faint", "on this broker"),
         when(denials, (all) => denialList(page, all)),
       ),
       h("div.cards", card("Users", null, userTable(page, found)), card("Quotas", null, quotaTable(page, found.quotas))),
     ]),
     commands(
-      isAsked &&
+      hasQuery &&
         command("acl explain", [], {
           user,
           operation,
@@ -106,9 +106,9 @@ export function accessPage(page) {
   ];
 }
 
-// Reasons hold names that strangers have chosen, so no part of one is set apart as a command.
+// Reasons contain untrusted names, so no part of them is formatted as a command.
 function denialList(page, denials) {
-  if (denials.length === 0) return h("p.faint", "This broker has denied nothing since it started.");
+  if (denials.length === 0) return h("p.faint", "This broker has denied no requests since it started.");
   const { rows, pager } = paged(page, denials, "denials", 5);
   return [
     h(
@@ -134,36 +134,40 @@ function explanation({ user, operation, resourceType, resourceName }, { allowed,
     h("p", capitalized(reason)),
     !allowed &&
       authorization !== "enforce" &&
-      h("p.faint", "This is what the rules say. This broker does not enforce them."),
+      h("p.faint", "This is the result of the ACLs, but this broker does not enforce them."),
   );
 }
 
 function ruleTable(page, rules) {
-  if (rules.length === 0) return empty("No rules", ["They are made with ", h("code", "millrace acl add"), "."]);
-  // Rules that differ only in their operation share a row.
+  if (rules.length === 0) return empty("No ACLs", ["Create them with ", h("code", "millrace acl add"), "."]);
+  // ACLs that differ only in their operation share a row.
   const keyOf = ({ operation, ...rest }) => JSON.stringify(rest);
   const merged = [...Map.groupBy(rules, keyOf)]
     .map(([key, same]) => ({ ...same[0], key, operations: same.map((rule) => rule.operation) }))
     .filter((rule) => matchesFilter(page, `${rule.principal} ${rule.resourceName ?? ""}`))
     .sort((a, b) => byName(a.principal, b.principal));
-  if (merged.length === 0) return empty("No rule is about such a name");
+  if (merged.length === 0) return empty("No matching ACLs");
   const { rows, pager } = paged(page, merged);
   function resource({ resourceType: type, resourceName: name, prefix }) {
     if (type === "cluster") return "the cluster";
     if (name === "*" && !prefix) return `every ${type}`;
-    return [faint(prefix ? `${type}s that begin with ` : `${type} `), name];
+    return [faint(prefix ? `${type}s with prefix ` : `${type} `), name];
   }
   return [
     table(
       [
         [
-          "Who",
+          "Principal",
           ({ principal }) =>
-            principal === "User:*" ? "everybody" : principal.replace(/^User:/, "").replace(/^Role:/, "role "),
+            principal === "User:*" ? "all users" : principal.replace(/^User:/, "").replace(/^Role:/, "role "),
           "name",
         ],
-        ["May", (rule) => [rule.deny && [badge("bad", "never"), " "], rule.operations.join(", ")], "text"],
-        ["What", (rule) => [resource(rule), rule.host && rule.host !== "*" && [faint(" from "), rule.host]], "text"],
+        ["Operations", (rule) => [rule.deny && [badge("bad", "deny"), " "], rule.operations.join(", ")], "text"],
+        [
+          "Resource",
+          (rule) => [resource(rule), rule.host && rule.host !== "*" && [faint(" from "), rule.host]],
+          "text",
+        ],
       ],
       rows,
       ({ key }) => key,
@@ -176,7 +180,7 @@ function userTable(page, { credentials, roles }) {
   const withPassword = new Set(credentials.map(({ user }) => user));
   const rolesOf = new Map(roles.map((entry) => [entry.user, entry.roles]));
   const names = [...new Set([...withPassword, ...rolesOf.keys()])].sort(byName);
-  if (names.length === 0) return empty("No users", ["They are made with ", h("code", "millrace user create"), "."]);
+  if (names.length === 0) return empty("No users", ["Create them with ", h("code", "millrace user create"), "."]);
   const { rows, pager } = paged(page, names, "users", 20);
   return [
     table(
@@ -193,21 +197,21 @@ function userTable(page, { credentials, roles }) {
 }
 
 function quotaTable(page, quotas) {
-  if (quotas.length === 0) return empty("No quotas", ["They are set with ", h("code", "millrace quota set"), "."]);
+  if (quotas.length === 0) return empty("No quotas", ["Set them with ", h("code", "millrace quota set"), "."]);
   const named = (kind, name) => name && (name === "*" ? `each ${kind}` : `${kind} ${name}`);
-  const kinds = { producer_byte_rate: "writes", consumer_byte_rate: "reads", request_rate: "requests" };
+  const kinds = { producer_byte_rate: "produce", consumer_byte_rate: "fetch", request_rate: "requests" };
   const { rows, pager } = paged(page, quotas, "quotas", 20);
   return [
     table(
       [
         [
-          "Who",
+          "Principal",
           ({ user, clientId }) => [named("user", user), named("client", clientId)].filter(Boolean).join(" as "),
           "name",
         ],
-        ["What", ({ name }) => kinds[name] ?? name],
+        ["Quota", ({ name }) => kinds[name] ?? name],
         [
-          "At each broker",
+          "Limit per broker",
           ({ name, perSecond }) => (name === "request_rate" ? `${count(perSecond)}/s` : rate(perSecond)),
           "number",
         ],

@@ -1,29 +1,29 @@
-// Calls the JSON API of the broker that has served the console, and knows who is calling.
+// The client for the JSON API of the broker that serves the console, and the session state.
 
 import { quoted, visible } from "./format.js";
 
-/** A call that failed. `status` is that of HTTP, or 0 if no answer came. */
+/** A failed API call. `status` is the HTTP status, or 0 if there was no response. */
 export class CallError extends Error {
   constructor(status, body) {
-    super(body?.message ?? (status ? `The broker answered with the status ${status}.` : "The broker does not answer."));
+    super(body?.message ?? (status ? `The broker returned HTTP status ${status}.` : "The broker is not responding."));
     this.status = status;
     this.isDenied = status === 401 || status === 403;
     this.isMissing = status === 404;
   }
 }
 
-/** What outlives a page. The permission to change is kept for this tab only. */
+/** State shared by all pages. Permission to make changes applies to this tab only. */
 export const session = {
-  /** The answer of Access/DescribeCaller, once there is one. */
+  /** The response of Access/DescribeCaller, once loaded. */
   caller: undefined,
-  /** The Authorization header. It stays in memory, as browsers write their storage to disk. */
+  /** The Authorization header. Kept only in memory because browsers persist their storage to disk. */
   authorization: null,
   isUnlocked: sessionStorage.getItem("unlocked") === "yes",
-  /** Since when the broker has not answered, if that is so. */
-  silentSince: undefined,
-  /** The brokers that were last heard of, to which a person can turn if this one fails. */
+  /** When the broker became unreachable, if it is. */
+  unreachableSince: undefined,
+  /** The last known brokers, offered as alternatives if this one fails. */
   brokers: [],
-  /** Sends "change" when any of the above has changed, and "caller" when somebody else is calling now. */
+  /** Emits "change" when any field above changes, and "caller" when the user changes. */
   events: new EventTarget(),
 };
 
@@ -32,7 +32,7 @@ const announce = (name) => session.events.dispatchEvent(new Event(name));
 export const isSignedIn = () => Boolean(session.caller?.authenticatedBy);
 export const canSignIn = () => !isSignedIn() && Boolean(session.caller?.authenticationMethods?.length);
 
-/** Where no rules are enforced there may be no users, so a switch stands in for signing in. */
+/** Without ACL enforcement there may be no users, so a toggle replaces signing in. */
 export function canUnlock() {
   const { caller } = session;
   return Boolean(caller) && !isSignedIn() && !caller.authenticationRequired && caller.authorization !== "enforce";
@@ -46,7 +46,7 @@ export function unlock(isUnlocked) {
   announce("change");
 }
 
-/** Asks who is calling with this Authorization header, and uses the header from then on if the broker accepts it. */
+/** Authenticates with an Authorization header, and uses it for later calls if the broker accepts it. */
 export async function identify(authorization) {
   session.caller = await call("Access/DescribeCaller", {}, { authorization });
   session.authorization = authorization;
@@ -54,7 +54,7 @@ export async function identify(authorization) {
   announce("change");
 }
 
-/** Forgets the credentials at once, also while the broker is away. */
+/** Discards the credentials immediately, even if the broker is unreachable. */
 export function signOut() {
   session.authorization = null;
   session.caller = undefined;
@@ -62,59 +62,59 @@ export function signOut() {
   announce("change");
 }
 
-function noteAnswer(hasAnswered) {
-  if (hasAnswered === (session.silentSince === undefined)) return;
-  session.silentSince = hasAnswered ? undefined : Date.now();
+function setReachable(isReachable) {
+  if (isReachable === (session.unreachableSince === undefined)) return;
+  session.unreachableSince = isReachable ? undefined : Date.now();
   announce("change");
 }
 
-/** Calls a method such as "Broker/Metadata". It throws a CallError, or the reason of `signal`. */
+/** Calls a method such as "Broker/Metadata". Throws a CallError, or the abort reason of `signal`. */
 export async function call(method, request = {}, options = {}) {
   const { signal, timeout = 10000, authorization = session.authorization } = options;
   const headers = { "content-type": "application/json", "client-id": "console", "connect-timeout-ms": timeout };
   if (authorization) headers.authorization = authorization;
-  // A broker that hangs does not keep the deadline, so the browser has a later one of its own.
-  const patience = AbortSignal.timeout(timeout + 5000);
+  // A hung broker does not enforce the timeout, so the browser sets a later deadline.
+  const deadline = AbortSignal.timeout(timeout + 5000);
   let response, text;
   try {
     response = await fetch(`../millrace.v1.${method}`, {
       method: "POST",
       headers,
       body: JSON.stringify(request),
-      signal: signal ? AbortSignal.any([signal, patience]) : patience,
+      signal: signal ? AbortSignal.any([signal, deadline]) : deadline,
     });
     text = await response.text();
   } catch {
     signal?.throwIfAborted();
-    noteAnswer(false);
+    setReachable(false);
     throw new CallError(0);
   }
-  noteAnswer(true);
+  setReachable(true);
   let body;
   try {
     body = JSON.parse(text);
   } catch {
-    // A proxy in front of the broker may answer with a page of its own.
+    // A proxy in front of the broker may return its own error page.
     throw new CallError(response.status);
   }
   if (response.ok) return body;
-  // The token has ended, or the password was changed.
+  // The token has expired, or the password was changed.
   if (response.status === 401 && authorization && authorization === session.authorization) signOut();
   throw new CallError(response.status, body);
 }
 
-/** Calls a method that changes something. */
+/** Calls a mutating method. */
 export async function change(method, request) {
   if (!mayChange()) throw new Error("The console is read-only.");
   try {
     return await call(method, request, { timeout: 30000 });
   } catch (error) {
-    if (error.status === 0) error.message += " The change may have been made all the same.";
+    if (error.status === 0) error.message += " The change may still have been applied.";
     throw error;
   }
 }
 
-/** Throws the first error of an answer that has a result for each partition. */
+/** Throws the first error in a response with per-partition results. */
 export function checkResults({ results = [] }) {
   const failed = results.filter((result) => result.error);
   if (failed.length === 0) return results;
@@ -122,10 +122,10 @@ export function checkResults({ results = [] }) {
   throw new Error(results.length > 1 ? `${failed.length} of ${results.length} partitions failed: ${reason}` : reason);
 }
 
-/** How many calls may be under way at once. Over HTTP/1.1 a browser has six connections, and one is left free. */
-export const width = performance.getEntriesByType("navigation")[0]?.nextHopProtocol === "h2" ? 24 : 5;
+/** The limit on concurrent calls. With HTTP/1.1, a browser has six connections, and one is kept free. */
+export const maxConcurrency = performance.getEntriesByType("navigation")[0]?.nextHopProtocol === "h2" ? 24 : 5;
 
-/** Maps items by an asynchronous function, a few at a time. */
+/** Maps items with an asynchronous function, with bounded concurrency. */
 export async function inParallel(items, work) {
   const results = [];
   let next = 0;
@@ -135,29 +135,33 @@ export async function inParallel(items, work) {
       results[index] = await work(items[index]);
     }
   }
-  await Promise.all(Array.from({ length: width }, worker));
+  await Promise.all(Array.from({ length: maxConcurrency }, worker));
   return results;
 }
 
-/** Searches one partition until it has `maxHits` or is at the end, which one call need not reach. */
+/** Searches one partition until `maxHits` or the end is reached, which may take several calls. */
 export async function searchPartition(call, request) {
-  let answer = { nextOffset: request.fromOffset, endOffset: request.toOffset };
+  let response = { nextOffset: request.fromOffset, endOffset: request.toOffset };
   const hits = [];
   do {
-    const rest = { fromOffset: answer.nextOffset, toOffset: answer.endOffset, maxHits: request.maxHits - hits.length };
-    answer = await call("Broker/Search", { ...request, ...rest });
-    hits.push(...(answer.hits ?? []));
-  } while (answer.nextOffset !== undefined && hits.length < request.maxHits);
-  return { ...answer, hits };
+    const rest = {
+      fromOffset: response.nextOffset,
+      toOffset: response.endOffset,
+      maxHits: request.maxHits - hits.length,
+    };
+    response = await call("Broker/Search", { ...request, ...rest });
+    hits.push(...(response.hits ?? []));
+  } while (response.nextOffset !== undefined && hits.length < request.maxHits);
+  return { ...response, hits };
 }
 
-/** The metadata of one topic, by the given way to call. */
+/** Loads the metadata of one topic with the given `call` function. */
 export async function describeTopic(call, name) {
   const {
     topics: [topic],
   } = await call("Broker/Metadata", { topics: [name] });
   if (topic.error === "UNKNOWN_TOPIC_OR_PARTITION")
-    throw new CallError(404, { message: `There is no topic “${name}”.` });
+    throw new CallError(404, { message: `Topic “${name}” does not exist.` });
   if (topic.error) {
     const status = topic.error === "TOPIC_AUTHORIZATION_FAILED" ? 403 : 500;
     throw new CallError(status, { message: topic.errorMessage || topic.error });
@@ -169,19 +173,19 @@ const isSecure = location.protocol === "https:";
 
 function connectionOptions() {
   const bootstrap = `${location.hostname}:${location.port || (isSecure ? 443 : 80)}`;
-  const proof = session.caller?.authenticatedBy;
+  const authenticatedBy = session.caller?.authenticatedBy;
   return {
     bootstrap: !["127.0.0.1:9092", "localhost:9092"].includes(bootstrap) && bootstrap,
     tls: isSecure,
-    login: proof === "password" && session.caller.user,
-    "token-file": proof === "token" && "token",
+    login: authenticatedBy === "password" && session.caller.user,
+    "token-file": authenticatedBy === "token" && "token",
   };
 }
 
 /**
- * A command line for this cluster, such as `command("topic create", ["orders"], { partitions: 6 })`.
+ * Builds a CLI command for this cluster, such as `command("topic create", ["orders"], { partitions: 6 })`.
  *
- * An option that is `true` is a flag, an array repeats its option, and one without a value is left out.
+ * `true` produces a flag, an array repeats the option, and an empty value omits it.
  */
 export function command(name, operands = [], options = {}) {
   const words = Object.entries({ ...options, ...connectionOptions() }).flatMap(([option, values]) =>
@@ -193,16 +197,17 @@ export function command(name, operands = [], options = {}) {
         return `--${option}${String(value).startsWith("-") ? "=" : " "}${quoted(value)}`;
       }),
   );
-  // A name that begins with a dash would be taken for an option.
+  // A name that starts with a dash would be parsed as an option.
   const isAmbiguous = operands.some((operand) => String(operand).startsWith("-"));
   const rest = isAmbiguous ? [...words, "--", ...operands.map(quoted)] : [...operands.map(quoted), ...words];
   return ["millrace", name, ...rest].join(" ");
 }
 
-/** The same call for curl. It never holds a password or a token. */
+/** Builds the equivalent curl command, which never contains a password or token. */
 export function curl(method, request) {
-  const { authenticatedBy: proof, user } = session.caller ?? {};
-  const credentials = { password: `-u ${quoted(user)} `, token: '-H "authorization: Bearer $TOKEN" ' }[proof] ?? "";
+  const { authenticatedBy, user } = session.caller ?? {};
+  const credentials =
+    { password: `-u ${quoted(user)} `, token: '-H "authorization: Bearer $TOKEN" ' }[authenticatedBy] ?? "";
   const url = new URL(`../millrace.v1.${method}`, location.href).href;
   const body = quoted(visible(JSON.stringify(request)));
   return `curl ${credentials}-H 'content-type: application/json' -d ${body} ${quoted(url)}`;

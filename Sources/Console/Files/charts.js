@@ -1,4 +1,4 @@
-// Draws numbers: lines over time, meters, and strips of partitions.
+// Time series charts, meters and per-partition heat strips.
 
 import { clock, largest } from "./format.js";
 import { h } from "./view.js";
@@ -6,24 +6,24 @@ import { h } from "./view.js";
 const histories = new Map();
 const historyLength = 15 * 60000;
 
-/** The samples of a measure, oldest first. Brokers keep no history, so it begins when the console was opened. */
+/** The samples of a metric, oldest first. Brokers keep no history, so it starts when the console is opened. */
 export const historyOf = (name) => histories.get(name) ?? [];
 
-export function remember(name, values, time = Date.now()) {
+export function addSample(name, values, time = Date.now()) {
   const recent = historyOf(name).filter((sample) => sample.time > time - historyLength);
   histories.set(name, [...recent, { time, ...values }]);
 }
 
-/** The smallest number at or above `value` that is round, and whose half is round, too. */
+/** Rounds `value` up to a round number whose half is also round. */
 function roundUp(value) {
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 3, 4, 6, 8, 10].find((step) => step * power >= value) * power;
 }
 
-/** The times at the edges of a chart. A young history grows from the right, and is not stretched. */
+/** The time range of a chart. A short history grows from the right instead of being stretched. */
 const spanOf = (samples) => [Math.min(samples[0].time, samples.at(-1).time - 20000), samples.at(-1).time];
 
-/** A line and the area below it, in a box of 100 by 100. A time without samples stays blank. */
+/** Renders a line and the area below it in a 100 by 100 box. Gaps in the samples stay blank. */
 function curve(samples, name, tone, top) {
   const [start, end] = spanOf(samples);
   const runs = [];
@@ -43,7 +43,7 @@ function curve(samples, name, tone, top) {
 
 const box = { viewBox: "0 0 100 100", preserveAspectRatio: "none" };
 
-/** A chart of samples. `series` maps the names of their values to tones, and `least` is the lowest top of the scale. */
+/** Renders a time series. `series` maps value names to tones, and `least` is the minimum top of the scale. */
 export function chart(label, samples, series, format, least) {
   if (samples.length === 0) return null;
   const lines = Object.entries(series);
@@ -88,9 +88,9 @@ export function meter(label, share, tone = "accent") {
 }
 
 /**
- * A cell for each partition, from `{ value, trouble }`, where `trouble` is `{ tone, text }` or nothing.
+ * Renders one cell per partition from `{ value, issue }`, where `issue` is an optional `{ tone, text }`.
  *
- * Where there are more than `limit` partitions, a cell stands for some neighbours and shows the largest of them.
+ * With more than `limit` partitions, each cell shows the maximum of several adjacent ones.
  */
 export function strip(label, partitions, { format, tone, top, limit = 32, isTall = false }) {
   const step = Math.ceil(partitions.length / limit);
@@ -98,14 +98,14 @@ export function strip(label, partitions, { format, tone, top, limit = 32, isTall
   for (let first = 0; first < partitions.length; first += step) {
     const some = partitions.slice(first, first + step);
     const value = largest(some, (partition) => partition.value);
-    const troubles = some.map((partition) => partition.trouble).filter(Boolean);
-    const trouble = troubles.find((found) => found.tone === "bad") ?? troubles[0];
-    const name = some.length > 1 ? `Partitions ${first}-${first + some.length - 1}, at most` : `Partition ${first}`;
+    const issues = some.map((partition) => partition.issue).filter(Boolean);
+    const issue = issues.find((found) => found.tone === "bad") ?? issues[0];
+    const name = some.length > 1 ? `Partitions ${first}-${first + some.length - 1}, maximum` : `Partition ${first}`;
     cells.push(
       h("span", {
-        class: trouble?.tone,
-        title: `${name}: ${format(value)}${trouble ? `, ${trouble.text}` : ""}`,
-        style: { "--share": trouble && !isTall ? 0.9 : (value / (top || 1)).toFixed(3) },
+        class: issue?.tone,
+        title: `${name}: ${format(value)}${issue ? `, ${issue.text}` : ""}`,
+        style: { "--share": issue && !isTall ? 0.9 : (value / (top || 1)).toFixed(3) },
       }),
     );
   }

@@ -1,9 +1,9 @@
-// The dialog in which every change is made, and signing in.
+// The confirmation dialog for changes, and the sign-in form.
 
 import { canSignIn, canUnlock, identify, mayChange, session, unlock } from "./api.js";
 import { button, commandLine, field, h, note, notify, problem, render, valuesOf } from "./view.js";
 
-/** Opens a modal dialog that is drawn by `draw`. The browser keeps the focus in it, and gives the focus back. */
+/** Opens a modal dialog rendered by `draw`. The browser traps and restores focus. */
 function openModal(label, draw) {
   const element = document.body.appendChild(document.createElement("dialog"));
   element.setAttribute("aria-label", label);
@@ -21,15 +21,15 @@ function openModal(label, draw) {
 }
 
 /**
- * Asks for a change, and says what it will do before it is made. A read-only console shows all this, too.
+ * Opens a dialog that previews a change before applying it. The preview also works in read-only mode.
  *
- * - `fields(values)` draws the controls, and `command(values)` is the command line that does the same.
- * - `preview(values)` changes nothing. It returns a plan whose `text` tells what will happen, or throws why that can't
- *   be. A plan with `isIncomplete` can't be carried out yet.
- * - `perform(values, plan)` makes the change, and returns a sentence about it. If the plan no longer holds, it changes
- *   nothing and returns nothing, and the preview is made again.
+ * - `fields(values)` renders the controls, and `command(values)` returns the equivalent CLI command.
+ * - `preview(values)` has no side effects. It returns a plan whose `text` describes the change, or throws if it is
+ *   invalid. A plan with `isIncomplete` can't be applied yet.
+ * - `perform(values, plan)` applies the change and returns a confirmation message. If the plan is outdated, it changes
+ *   nothing and returns nothing, and the preview is refreshed.
  */
-export function askForChange(page, { title, action, isDangerous, fields, command, preview, perform }) {
+export function openChangeDialog(page, { title, action, isDangerous, fields, command, preview, perform }) {
   let values = {};
   let wasOutdated = false;
   let plan,
@@ -39,18 +39,18 @@ export function askForChange(page, { title, action, isDangerous, fields, command
     isBusy = false,
     isSubmitted = false;
 
-  function look(delay) {
+  function schedulePreview(delay) {
     values = valuesOf(modal.element.querySelector("form"));
-    const asked = (pending = values);
+    const requested = (pending = values);
     isSubmitted = false;
     clearTimeout(timer);
     timer = setTimeout(async () => {
-      const outcome = await (async () => preview(asked))().then(
+      const outcome = await (async () => preview(requested))().then(
         (found) => [found],
         (failure) => [undefined, failure],
       );
-      // The answer is of no use if something else was typed meanwhile.
-      if (pending !== asked) return;
+      // Discard the result if the input has changed in the meantime.
+      if (pending !== requested) return;
       [plan, error] = outcome;
       pending = undefined;
       modal.redraw();
@@ -62,7 +62,7 @@ export function askForChange(page, { title, action, isDangerous, fields, command
   const isReady = () => mayChange() && plan && !plan.isIncomplete && !pending && !isBusy;
 
   async function submit() {
-    // A harmless change may be confirmed before its preview is there. A dangerous one has to be seen first.
+    // A safe change may be confirmed before its preview has loaded. A dangerous one must be previewed first.
     isSubmitted = Boolean(pending) && !isDangerous && mayChange();
     if (!isReady() || !modal.element.open) return;
     [isBusy, error] = [true, undefined];
@@ -70,7 +70,7 @@ export function askForChange(page, { title, action, isDangerous, fields, command
     try {
       const outcome = await perform(values, plan);
       wasOutdated = !outcome;
-      if (wasOutdated) look(0);
+      if (wasOutdated) schedulePreview(0);
       else {
         notify(outcome);
         modal.close();
@@ -89,7 +89,7 @@ export function askForChange(page, { title, action, isDangerous, fields, command
       "form.stack",
       {
         novalidate: true,
-        oninput: () => look(200),
+        oninput: () => schedulePreview(200),
         onsubmit: (event) => (event.preventDefault(), submit()),
       },
       h("h2", title),
@@ -98,10 +98,10 @@ export function askForChange(page, { title, action, isDangerous, fields, command
         "div.stack",
         { "aria-live": "polite", "aria-busy": String(Boolean(pending)) },
         wasOutdated &&
-          h("p", "Nothing was done, because things have changed since the preview. This is how they are now:"),
+          h("p", "Nothing was applied, because the state changed after the preview. This is the updated preview:"),
         plan && note(plan.isIncomplete ? "plain" : isDangerous ? "warn" : "accent", plan.text),
         error && problem(error),
-        !plan && !error && note("plain", h("p", "Working out what this will do…")),
+        !plan && !error && note("plain", h("p", "Loading preview…")),
       ),
       commandLine(command(values)),
       h(
@@ -112,10 +112,10 @@ export function askForChange(page, { title, action, isDangerous, fields, command
       ),
     ),
   );
-  look(0);
+  schedulePreview(0);
 }
 
-/** The button that ends the read-only state, if there is a way to end it. */
+/** Renders the button that leaves read-only mode, if that is possible. */
 export function permissionButton() {
   if (canUnlock()) return button("Allow changes", () => unlock(true), "small");
   return canSignIn() && button("Sign in", openSignIn, "small");
@@ -129,18 +129,18 @@ export function openSignIn() {
   const modal = openModal("Sign in", () => form());
 }
 
-/** Returns the function that draws a form for signing in. */
+/** Returns the render function of a sign-in form. */
 export function signInForm(redraw, done) {
   let error,
     wantsToken = false;
-  const offers = (way) => session.caller?.authenticationMethods?.includes(way);
+  const offers = (method) => session.caller?.authenticationMethods?.includes(method);
 
   async function submit(event) {
     event.preventDefault();
     const { user, password, token } = valuesOf(event.target);
     const secret = String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`));
     try {
-      if (token !== undefined && !/^[!-~]+$/.test(token.trim())) throw new Error("This is not a token.");
+      if (token !== undefined && !/^[!-~]+$/.test(token.trim())) throw new Error("The token is malformed.");
       await identify(token === undefined ? `Basic ${btoa(secret)}` : `Bearer ${token.trim()}`);
       done?.();
     } catch (failure) {
@@ -149,7 +149,7 @@ export function signInForm(redraw, done) {
     }
   }
 
-  function switchWay() {
+  function switchMethod() {
     [wantsToken, error] = [!wantsToken, undefined];
     redraw();
   }
@@ -158,8 +158,8 @@ export function signInForm(redraw, done) {
     if (!canSignIn()) {
       return note(
         "warn",
-        h("strong", "Nobody can sign in here"),
-        h("p", "Passwords and tokens are taken over TLS only. Open the console at a listener that has TLS."),
+        h("strong", "Sign-in is unavailable"),
+        h("p", "Passwords and tokens are accepted only over TLS. Open the console on a TLS listener."),
       );
     }
     return h(
@@ -182,7 +182,7 @@ export function signInForm(redraw, done) {
         h("button.primary", "Sign in"),
         offers("token") &&
           offers("password") &&
-          button(wantsToken ? "Use a password" : "Use a token", switchWay, "quiet"),
+          button(wantsToken ? "Use a password" : "Use a token", switchMethod, "quiet"),
         done && button("Cancel", done, "end"),
       ),
     );

@@ -1,5 +1,5 @@
-// Turns values into text for people, for addresses and for shells. The API sends 64-bit numbers as strings and leaves
-// out zeros, so the functions for numbers take strings and `undefined` as well.
+// Formats values for display, URLs and shells. The API sends 64-bit numbers as strings and omits zeros, so the
+// numeric functions also accept strings and `undefined`.
 
 const grouped = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 const names = new Intl.Collator("en", { numeric: true });
@@ -13,7 +13,7 @@ export const byName = names.compare;
 export const count = (value) => grouped.format(value ?? 0);
 export const plural = (value, noun) => `${count(value)} ${noun}${number(value) === 1 ? "" : "s"}`;
 
-/** A size in the decimal units that the command line uses, too. */
+/** Formats a size in decimal units, like the CLI. */
 export function bytes(value) {
   const units = ["B", "kB", "MB", "GB", "TB", "PB"];
   let [size, unit] = [number(value), 0];
@@ -39,7 +39,7 @@ export function ago(timestamp) {
 
 const padded = (value, digits = 2) => String(value).padStart(digits, "0");
 
-/** A local time of day, to the "minute", "second" or "millisecond". Other days than today are named. */
+/** Formats a local time to the "minute", "second" or "millisecond", with the date if it is not today. */
 export function clock(timestamp, precision = "second") {
   const date = new Date(number(timestamp));
   if (Number.isNaN(date.getTime())) return String(timestamp);
@@ -52,13 +52,13 @@ export function clock(timestamp, precision = "second") {
   return precision === "second" ? second : `${second}.${padded(date.getMilliseconds(), 3)}`;
 }
 
-/** A time in UTC, which means the same to a colleague elsewhere and to the command line. */
+/** Formats a time in UTC, for shared links and CLI commands. */
 export function instant(timestamp) {
   const date = new Date(number(timestamp));
   return Number.isNaN(date.getTime()) ? String(timestamp) : date.toISOString().replace(".000Z", "Z");
 }
 
-/** The milliseconds since 1970 that are meant by "-1h30m", by "14:02" today, or by a date with a time. */
+/** Parses "-1h30m", "14:02" (today), or a date and time, into milliseconds since the Unix epoch. */
 export function parseTime(input) {
   const text = input.trim();
   const units = { s: 1000, m: 60000, h: 3600000, d: 86400000 };
@@ -69,11 +69,11 @@ export function parseTime(input) {
   if (today) return new Date().setHours(today[1], today[2], today[3] ?? 0, 0);
   const local = text.length === 10 ? `${text}T00:00` : text.replace(" ", "T");
   const time = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(local) : NaN;
-  if (Number.isNaN(time)) throw new Error(`“${text}” is not a time. Write -15m, 14:02 or 2026-12-19 18:30.`);
+  if (Number.isNaN(time)) throw new Error(`“${text}” is not a valid time. Use -15m, 14:02 or 2026-12-19 18:30.`);
   return time;
 }
 
-/** A time that was typed, in a form that does not depend on the time zone. Text that is no time stays as it is. */
+/** Converts a time input to a form that is independent of the time zone. Invalid input is returned unchanged. */
 export function portableTime(text) {
   try {
     return text.trim().startsWith("-") ? text.trim() : instant(parseTime(text));
@@ -88,7 +88,7 @@ export function splitPair(text) {
   return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** The pairs of a text with one "name=value" in each line. */
+/** Parses one "name=value" pair per line. */
 export const pairs = (text = "") =>
   text
     .split("\n")
@@ -96,7 +96,7 @@ export const pairs = (text = "") =>
     .filter(Boolean)
     .map(splitPair);
 
-/** Lists numbers with runs folded, as in "0-2,7". */
+/** Formats numbers as ranges, such as "0-2,7". */
 export function ranges(numbers) {
   const runs = [];
   for (const value of numbers.toSorted((a, b) => a - b)) {
@@ -108,23 +108,23 @@ export function ranges(numbers) {
 
 export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
-// These characters are not seen, control a terminal, or turn the text around them about.
+// Invisible characters, terminal control characters and bidirectional overrides.
 const hidden = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 
-/** Spells out the characters with which a text could pass for another one. */
+/** Escapes the characters that could be used to spoof text. */
 export const visible = (text) => text.replace(hidden, (found) => `\\u${padded(found.charCodeAt(0).toString(16), 4)}`);
 
-/** The address of a view. Parameters without a value are left out. */
+/** Builds the URL of a page, omitting empty parameters. */
 export function address(path, parameters = {}) {
   const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value || value === 0)).toString();
   return `#/${path.map(encodeURIComponent).join("/")}${query && "?"}${query}`;
 }
 
-/** One word for a shell, whatever the text holds. */
+/** Quotes any text as a single shell word. */
 export function quoted(value) {
   const text = String(value);
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text)) return text;
-  // Backslashes stand outside the quotes, as the shell fish reads them as escapes inside.
+  // Backslashes go outside the quotes, because fish treats them as escapes inside.
   if (visible(text) === text && !/[\t\n]/.test(text)) return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
   const spelled = [...new TextEncoder().encode(text)].map((byte) => {
     const character = String.fromCharCode(byte);

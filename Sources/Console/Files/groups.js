@@ -1,8 +1,8 @@
-// Consumer groups: the list of all, with the queues, and the page of one.
+// The list of consumer groups and queues, and the consumer group page.
 
 import { change, command, inParallel } from "./api.js";
-import { chart, historyOf, remember, sparkline } from "./charts.js";
-import { askForChange } from "./dialogs.js";
+import { addSample, chart, historyOf, sparkline } from "./charts.js";
+import { openChangeDialog } from "./dialogs.js";
 import { byName, clock, count, duration, largest, number, plural, ranges, sum } from "./format.js";
 import { queueTable } from "./queues.js";
 import { readRecord, snippet } from "./record.js";
@@ -26,7 +26,7 @@ import {
   when,
 } from "./view.js";
 
-/** A group with its lag, which is the longest that a record has waited. Each call adds to the history of that lag. */
+/** Describes a group and its maximum time lag. Each call adds a sample to the lag history. */
 export async function describeGroup(page, name) {
   const {
     members = [],
@@ -35,11 +35,11 @@ export async function describeGroup(page, name) {
   } = await page.call("Groups/DescribeGroup", { group: name, withLag: true });
   const lagMs = largest(partitions, (partition) => partition.lagMs);
   const isPartial = partitions.some((partition) => partition.error);
-  if (!isPartial) remember(`lag ${name}`, { lagMs });
+  if (!isPartial) addSample(`lag ${name}`, { lagMs });
   return { ...rest, name, members, partitions, lagMs, isPartial, lag: sum(partitions, (partition) => partition.lag) };
 }
 
-/** Describes groups, and leaves out those that were deleted meanwhile or can't be described now. */
+/** Describes groups, omitting those that were deleted or are unavailable. */
 async function describeGroups(page, summaries) {
   return (await inParallel(summaries, ({ group }) => describeGroup(page, group).catch(() => undefined))).filter(
     Boolean,
@@ -50,25 +50,25 @@ export const describeAllGroups = async (page) =>
   describeGroups(page, (await page.call("Groups/ListGroups")).groups ?? []);
 
 const states = {
-  GROUP_STATE_EMPTY: ["plain", "no members"],
+  GROUP_STATE_EMPTY: ["plain", "empty"],
   GROUP_STATE_ASSIGNING: ["warn", "assigning"],
   GROUP_STATE_RECONCILING: ["warn", "reconciling"],
   GROUP_STATE_STABLE: ["good", "stable"],
 };
 const stateBadge = ({ state }) => badge(...(states[state] ?? ["plain", "unknown"]));
 
-/** The tone and the words for where a group's lag has gone in the last minute. */
+/** Returns the tone and label for a group's lag trend over the last minute. */
 function trendOf({ name, lagMs, isPartial, members }) {
   if (isPartial) return ["warn", "partly unknown"];
   if (lagMs === 0) return ["good", "up to date"];
-  // A group that commits every few seconds, as most do, is always that far behind.
-  if (lagMs < 10000 && members.length > 0) return ["good", "keeps up"];
+  // A typical group commits every few seconds, so it always lags by that much.
+  if (lagMs < 10000 && members.length > 0) return ["good", "keeping up"];
   const recent = historyOf(`lag ${name}`).filter(({ time }) => time > Date.now() - 60000);
   const span = recent.at(-1)?.time - recent[0]?.time;
   if (!(span > 2000)) return ["plain", "measuring…"];
   const slope = (lagMs - recent[0].lagMs) / span;
-  if (slope > 0.15) return ["warn", "falls behind"];
-  return slope < -0.15 ? ["good", "catches up"] : ["plain", "steady"];
+  if (slope > 0.15) return ["warn", "falling behind"];
+  return slope < -0.15 ? ["good", "catching up"] : ["plain", "steady"];
 }
 
 export function groupsPage(page) {
@@ -81,7 +81,7 @@ export function groupsPage(page) {
   const source = page.poll(async () => {
     const { groups = [], missingPartitions } = await page.call("Groups/ListGroups");
     groups.sort((a, b) => byName(a.group, b.group));
-    // Only the groups that are in sight are asked for their lag.
+    // Lag is loaded only for the visible groups.
     const found = await describeGroups(page, shownOf(groups).rows);
     described.clear();
     found.forEach((group) => described.set(group.name, group));
@@ -96,27 +96,26 @@ export function groupsPage(page) {
       ({ group }) =>
         described.has(group) ? cell(described.get(group)) : faint("–");
     const trend = (group) => {
-      const [tone, words] = trendOf(group);
+      const [tone, label] = trendOf(group);
       return h(
         "div.trend",
         sparkline(historyOf(`lag ${group.name}`), "lagMs", tone, 10000),
-        h("span.toned.small", { class: tone }, words),
+        h("span.toned.small", { class: tone }, label),
       );
     };
     return [
       missingPartitions &&
-        h("div.above", note("warn", h("p", "Some coordinators do not answer, so groups may be missing here."))),
-      groups.length === 0 &&
-        empty("No consumer groups yet", "A group appears when a consumer reads as a member of it."),
-      groups.length > 0 && rows.length === 0 && empty("No group has such a name"),
+        h("div.above", note("warn", h("p", "Some coordinators are unavailable, so this list may be incomplete."))),
+      groups.length === 0 && empty("No consumer groups yet", "A group appears when its first consumer joins."),
+      groups.length > 0 && rows.length === 0 && empty("No matching groups"),
       rows.length > 0 &&
         table(
           [
             ["Group", ({ group }) => link(["groups", group], group), "name"],
             ["State", stateBadge, "optional"],
             ["Members", ({ members }) => count(members), "number optional"],
-            ["Records behind", known(({ lag }) => count(lag)), "number optional"],
-            ["Lag", known(({ lagMs }) => h("strong", duration(lagMs))), "number"],
+            ["Lag (records)", known(({ lag }) => count(lag)), "number optional"],
+            ["Lag (time)", known(({ lagMs }) => h("strong", duration(lagMs))), "number"],
             ["Trend", known(trend), "wide"],
           ],
           rows,
@@ -131,12 +130,12 @@ export function groupsPage(page) {
 
   return () => [
     heading("Groups", {
-      below: "Lag is how long the oldest unread record has waited.",
+      below: "Time lag is the age of the oldest unconsumed record.",
       actions: filterBox(page, "Filter groups"),
     }),
     card("Consumer groups", null, when(source, list)),
     card(
-      "Queues",
+      "Queues (share groups)",
       null,
       when(queues, (all) => queueTable(page, all)),
     ),
@@ -144,23 +143,23 @@ export function groupsPage(page) {
   ];
 }
 
-const placeOf = ({ topic, partition }) => `${topic}/${partition}`;
+const partitionKey = ({ topic, partition }) => `${topic}/${partition}`;
 const positionOf = (partition) => partition.committedOffset ?? partition.logStartOffset;
-/** A member by its instance, or else by its client and the end of its id, in which Kafka's clients differ. */
+/** A member's instance ID, or else its client ID and the distinguishing suffix of its member ID. */
 const memberName = ({ instanceId, clientId, memberId }) =>
   instanceId || (clientId ? `${clientId} …${memberId.slice(-6)}` : memberId);
 
 export function groupPage(page, name) {
   const shownOf = (group) => paged(page, group.partitions, "page", 24);
-  /** For each partition in sight, the record at which the group stands. It is read again when the group has moved. */
+  /** The next record of each visible partition, reloaded when the group's offset changes. */
   const nextRecords = new Map();
   async function readNext(partition) {
     const position = positionOf(partition);
-    if (!number(partition.lag)) return nextRecords.delete(placeOf(partition));
-    if (nextRecords.get(placeOf(partition))?.position === position) return;
+    if (!number(partition.lag)) return nextRecords.delete(partitionKey(partition));
+    if (nextRecords.get(partitionKey(partition))?.position === position) return;
     const hit = await readRecord(page, partition.topic, partition.partition, position, 512).catch((error) => error);
-    if (hit?.record || hit?.isDenied) nextRecords.set(placeOf(partition), { position, record: hit.record });
-    else nextRecords.delete(placeOf(partition));
+    if (hit?.record || hit?.isDenied) nextRecords.set(partitionKey(partition), { position, record: hit.record });
+    else nextRecords.delete(partitionKey(partition));
   }
   const source = page.poll(async () => {
     const group = await describeGroup(page, name);
@@ -170,7 +169,7 @@ export function groupPage(page, name) {
 
   function nextRecord(partition) {
     if (partition.error) return h("span.toned.warn", { title: partition.error }, partition.error);
-    const { record } = nextRecords.get(placeOf(partition)) ?? {};
+    const { record } = nextRecords.get(partitionKey(partition)) ?? {};
     if (!record) return faint(number(partition.lag) ? "–" : "at the end");
     return link(
       ["records", partition.topic, partition.partition, record.offset],
@@ -185,25 +184,25 @@ export function groupPage(page, name) {
   }
 
   function partitionTable(group) {
-    if (group.partitions.length === 0) return empty("Nothing is committed yet");
+    if (group.partitions.length === 0) return empty("No committed offsets");
     const { rows, pager } = shownOf(group);
-    const holder = ({ memberId }) => group.members.find((member) => member.memberId === memberId);
+    const owner = ({ memberId }) => group.members.find((member) => member.memberId === memberId);
     return [
       table(
         [
           ["Partition", ({ topic, partition }) => link(["topics", topic], topic, faint(` · ${partition}`)), "name"],
           [
-            "Held by",
-            (partition) => (holder(partition) ? memberName(holder(partition)) : faint("nobody")),
+            "Member",
+            (partition) => (owner(partition) ? memberName(owner(partition)) : faint("unassigned")),
             "text optional",
           ],
           ["Offset", ({ committedOffset }) => committedOffset ?? faint("none"), "number optional"],
-          ["Behind", ({ lag, error }) => (error ? "–" : count(lag)), "number optional"],
-          ["Lag", ({ lagMs, error }) => (error ? "–" : duration(lagMs)), "number"],
+          ["Lag (records)", ({ lag, error }) => (error ? "–" : count(lag)), "number optional"],
+          ["Lag (time)", ({ lagMs, error }) => (error ? "–" : duration(lagMs)), "number"],
           ["Next record", nextRecord, "snippet"],
         ],
         rows,
-        placeOf,
+        partitionKey,
       ),
       pager,
     ];
@@ -220,12 +219,12 @@ export function groupPage(page, name) {
         ],
       }),
       when(source, () => {
-        const [tone, words] = trendOf(group);
+        const [tone, label] = trendOf(group);
         return [
           figures(
-            ["Lag", duration(group.lagMs), h("span.toned", { class: tone }, words)],
-            ["Records behind", count(group.lag), `in ${plural(group.partitions.length, "partition")}`],
-            ["Members", count(group.members.length), group.assignor && `shared out by ${group.assignor}`],
+            ["Lag (time)", duration(group.lagMs), h("span.toned", { class: tone }, label)],
+            ["Lag (records)", count(group.lag), `in ${plural(group.partitions.length, "partition")}`],
+            ["Members", count(group.members.length), group.assignor && `assignor: ${group.assignor}`],
             ["Coordinator", `Broker ${group.summary.coordinator}`, `epoch ${group.epoch ?? 0}`],
           ),
           h(
@@ -235,7 +234,7 @@ export function groupPage(page, name) {
               null,
               chart("Lag in seconds", historyOf(`lag ${name}`), { lagMs: "second" }, duration, 10000),
             ),
-            card("Who holds what", stateBadge(group.summary), memberList(group.members)),
+            card("Assignments", stateBadge(group.summary), memberList(group.members)),
           ),
           card("Partitions", null, partitionTable(group)),
         ];
@@ -246,7 +245,8 @@ export function groupPage(page, name) {
 }
 
 function memberList(members) {
-  if (members.length === 0) return empty("Nobody reads now", "The group goes on at its offsets when a member joins.");
+  if (members.length === 0)
+    return empty("No active members", "The group resumes from its committed offsets when a member joins.");
   const listed = (shares = []) =>
     shares.map(({ topic, partitions = [] }) => `${topic}:${ranges(partitions)}`).join("  ") || "nothing";
   return h(
@@ -273,7 +273,7 @@ function memberList(members) {
 }
 
 function deleteGroup(page, { name, members, partitions }) {
-  askForChange(page, {
+  openChangeDialog(page, {
     title: `Delete ${name}`,
     action: "Delete group",
     isDangerous: true,
@@ -284,13 +284,13 @@ function deleteGroup(page, { name, members, partitions }) {
         : {
             text: h(
               "p",
-              `Forgets how far the group has read in ${plural(partitions.length, "partition")}. The records stay.`,
+              `Deletes the committed offsets of ${plural(partitions.length, "partition")}. No records are deleted.`,
             ),
           },
     async perform() {
       await change("Groups/DeleteGroup", { group: name });
       page.go(["groups"]);
-      return `Deleted the group ${name}`;
+      return `Deleted group ${name}`;
     },
   });
 }

@@ -1,7 +1,7 @@
-// Home: how the cluster is in one sentence, its traffic, and what has changed.
+// The home page: cluster health, traffic and recent events.
 
 import { command } from "./api.js";
-import { chart, historyOf, meter, remember } from "./charts.js";
+import { addSample, chart, historyOf, meter } from "./charts.js";
 import { address, ago, bytes, capitalized, clock, count, instant, largest, number, rate, sum } from "./format.js";
 import { createTopic } from "./topics.js";
 import { button, card, commands, empty, figures, h, link, prose, table, when } from "./view.js";
@@ -15,14 +15,14 @@ export function homePage(page) {
   return () => {
     if (health.error?.isDenied) {
       return [
-        verdict(health),
+        healthBanner(health),
         h(
           "section.card",
-          empty("Other pages show what you may see", [
+          empty("You can still use other pages", [
             link(["topics"], "Topics"),
             " and ",
             link(["groups"], "Groups"),
-            " list those that you have a right to.",
+            " list the resources that you may access.",
           ]),
         ),
         commands(command("cluster health")),
@@ -30,12 +30,12 @@ export function homePage(page) {
     }
     const now = traffic.error ? undefined : traffic.value;
     return [
-      verdict(health),
+      healthBanner(health),
       figures(
-        ["Written", now && rate(now.written), "by producers"],
-        ["Read", now && rate(now.read), "by consumers"],
-        ["Requests", now && `${count(now.requests)}/s`, "to write and to read"],
-        ["Stored", now && bytes(now.stored), "with all replicas"],
+        ["Produced", now && rate(now.written), "by producers"],
+        ["Consumed", now && rate(now.read), "by consumers"],
+        ["Requests", now && `${count(now.requests)}/s`, "produce and fetch"],
+        ["Stored", now && bytes(now.stored), "across all replicas"],
       ),
       h(
         "div.columns",
@@ -43,10 +43,10 @@ export function homePage(page) {
           "div.stack",
           card(
             "Traffic",
-            h("div.row", h("span.legend.accent", "Written"), h("span.legend.second", "Read")),
+            h("div.row", h("span.legend.accent", "Produced"), h("span.legend.second", "Consumed")),
             when(traffic, () =>
               chart(
-                "Bytes written and read in a second",
+                "Bytes produced and consumed per second",
                 historyOf("traffic"),
                 { read: "second", written: "accent" },
                 rate,
@@ -61,7 +61,7 @@ export function homePage(page) {
           ),
         ),
         card(
-          "What changed",
+          "Recent events",
           null,
           when(timeline, (found) => changeList(page, found)),
         ),
@@ -74,10 +74,10 @@ export function homePage(page) {
 async function loadTraffic(page) {
   const { brokers = [], partitions = [] } = await page.call("Admin/DescribeLoad", { partitions: 12 });
   const rates = { written: sum(brokers, (broker) => broker.bytesIn), read: sum(brokers, (broker) => broker.bytesOut) };
-  // Rates are averages of the last minute, so the first one stands for that minute.
+  // Rates are one-minute averages, so the first sample also covers the preceding minute.
   if (!historyOf("traffic").some(({ time }) => time > Date.now() - 60000))
-    remember("traffic", rates, Date.now() - 60000);
-  remember("traffic", rates);
+    addSample("traffic", rates, Date.now() - 60000);
+  addSample("traffic", rates);
   return {
     ...rates,
     partitions,
@@ -86,15 +86,15 @@ async function loadTraffic(page) {
   };
 }
 
-/** The newest changes. One answer may have few, because a burst of records counts as one change. */
+/** Loads the latest events. A response may contain few, because a burst of records is merged into one event. */
 async function loadChanges(page) {
   const wanted = Math.min(500, parseInt(page.query.changes) || 6);
   const changes = [];
   let beforeOffset;
   for (let round = 0; round < Math.ceil(wanted / 3) && changes.length < wanted; round++) {
-    const answer = await page.call("Admin/DescribeChanges", { maxChanges: wanted - changes.length, beforeOffset });
-    changes.push(...(answer.changes ?? []));
-    beforeOffset = answer.nextBeforeOffset;
+    const response = await page.call("Admin/DescribeChanges", { maxChanges: wanted - changes.length, beforeOffset });
+    changes.push(...(response.changes ?? []));
+    beforeOffset = response.nextBeforeOffset;
     if (beforeOffset === undefined) break;
   }
   return { changes, wanted, hasOlder: beforeOffset !== undefined && wanted < 500 };
@@ -102,11 +102,11 @@ async function loadChanges(page) {
 
 const signs = { good: "m5 12.5 4.5 4.5L19 7", warn: "M12 5v9m0 5v.1", bad: "M12 5v9m0 5v.1", plain: "M6 12h12" };
 
-function verdict({ value, error }) {
-  let [tone, headline, rest] = ["plain", "Looking at the cluster…", ""];
+function healthBanner({ value, error }) {
+  let [tone, headline, rest] = ["plain", "Checking cluster health…", ""];
   if (error) {
-    // An old "All is well" must not stay on the screen.
-    headline = error.isDenied ? "You have no right to see how the cluster is" : "The state of the cluster is not known";
+    // A stale healthy status must not stay on the screen.
+    headline = error.isDenied ? "Permission denied for cluster health" : "Cluster health is unknown";
     rest = error.message;
   } else if (value) {
     [, headline, rest = ""] = value.summary.match(/^(.*?)(?:: (.*))?$/s);
@@ -114,7 +114,7 @@ function verdict({ value, error }) {
     else tone = value.offline > 0 || value.underMinIsr > 0 ? "bad" : "warn";
   }
   return h(
-    "header.verdict",
+    "header.health",
     { class: headline.length > 36 ? `${tone} long` : tone, "aria-live": "polite" },
     h("svg", { viewBox: "0 0 24 24", "aria-hidden": "true" }, h("path", { d: signs[tone] })),
     h("div", h("h1", prose(capitalized(headline))), h("p", error ? capitalized(rest) : prose(capitalized(rest)))),
@@ -129,11 +129,11 @@ function busiest(page, partitions, health) {
   if (health?.topics === 0) {
     return empty(
       "No topics yet",
-      "A topic holds records in the order in which they were written.",
+      "A topic is a partitioned, ordered log of records.",
       button("Create the first topic", () => createTopic(page), "primary"),
     );
   }
-  if (busy.length === 0) return empty("All quiet", "Nothing was written or read in the last minute.");
+  if (busy.length === 0) return empty("No traffic", "Nothing was produced or consumed in the last minute.");
   const top = largest(busy, traffic);
   return table(
     [
@@ -143,8 +143,8 @@ function busiest(page, partitions, health) {
         "name",
       ],
       ["Traffic", (partition) => meter("Compared to the busiest", traffic(partition) / top), "wide optional"],
-      ["Written", (partition) => rate(partition.bytesIn), "number"],
-      ["Read", (partition) => rate(partition.bytesOut), "number"],
+      ["Produced", (partition) => rate(partition.bytesIn), "number"],
+      ["Consumed", (partition) => rate(partition.bytesOut), "number"],
     ],
     busy,
     ({ topic, partition }) => `${topic}/${partition}`,
@@ -153,7 +153,7 @@ function busiest(page, partitions, health) {
 
 function changeList(page, { changes, wanted, hasOlder }) {
   if (changes.length === 0 && !hasOlder)
-    return empty("Nothing yet", "Elections, configs, brokers and disks show up here.");
+    return empty("No events yet", "Leader elections and changes to configs, brokers and disks appear here.");
   return [
     h(
       "ol.timeline",

@@ -1,4 +1,4 @@
-// Opens the page that the address names, keeps it up to date, and draws the frame around it.
+// The router, the polling of the current page, and the surrounding layout.
 
 import { accessPage } from "./access.js";
 import { call, canSignIn, canUnlock, identify, isSignedIn, mayChange, session, signOut, unlock } from "./api.js";
@@ -14,8 +14,8 @@ import { topicPage } from "./topic.js";
 import { topicsPage } from "./topics.js";
 import { badge, button, empty, h, link, note, problem, render, when } from "./view.js";
 
-// A page is a function that takes a `Page` and the parts of the address that stand for stars here. It starts to load
-// what it needs, and returns the function that draws it. The second column names its entry in the navigation.
+// A page is a function that takes a `Page` and the URL segments that match the wildcards. It starts loading its data
+// and returns its render function. The second column is its navigation entry.
 const routes = [
   ["", "home", homePage],
   ["topics", "topics", topicsPage],
@@ -32,7 +32,7 @@ const routes = [
 
 const main = document.getElementById("page");
 
-/** What a page works with for as long as it is shown. Its calls and timers end when another page is opened. */
+/** The context of the current page. Its calls and timers are canceled when another page opens. */
 class Page {
   #controller = new AbortController();
   #sleepers = new Set();
@@ -49,10 +49,10 @@ class Page {
   call = (method, request, options) => call(method, request, { signal: this.signal, ...options });
 
   /**
-   * Runs `load` now and then again and again, and returns `{ value, error }`, which always has the latest outcome.
+   * Runs `load` now and periodically, and returns a `{ value, error }` object that tracks the latest result.
    *
-   * A load that takes long is repeated less often, and a tab that is not seen loads nothing. `interval` is in
-   * milliseconds, or is a function that gives them for the latest value.
+   * Slow loads are repeated less often, and hidden tabs do not poll. `interval` is in
+   * milliseconds, or is a function that computes it from the latest value.
    */
   poll(load, interval = 3000) {
     const source = { value: undefined, error: undefined };
@@ -65,9 +65,9 @@ class Page {
           source.error = error;
         }
         this.redraw();
-        // What was asked for before a change may not show the change yet.
+        // A request that started before a change may not reflect it.
         if (refreshes !== this.#refreshes) continue;
-        // Each denial is written to the broker's log, so a call that was denied is seldom repeated.
+        // The broker logs each denial, so denied calls are rarely retried.
         if (source.error) await this.#sleep(source.error.isDenied ? 60000 : 2000);
         else {
           const wanted = typeof interval === "function" ? interval(source.value) : interval;
@@ -87,7 +87,7 @@ class Page {
     });
   }
 
-  /** Loads everything again now. */
+  /** Reloads all data immediately. */
   refresh = () => {
     this.#refreshes++;
     this.#sleepers.forEach((wake) => wake());
@@ -102,7 +102,7 @@ class Page {
     });
   };
 
-  /** Changes parameters of the address while the page stays as it is. */
+  /** Updates the URL parameters without reopening the page. */
   setQuery(changes) {
     Object.assign(this.query, changes);
     history.replaceState(null, "", address(this.path, this.query));
@@ -110,7 +110,7 @@ class Page {
     this.redraw();
   }
 
-  /** Opens a view anew, also if it is the one that is shown. */
+  /** Navigates to a page, reopening it if it is the current one. */
   go(path, query) {
     if (location.hash === address(path, query)) open();
     else location.hash = address(path, query);
@@ -122,7 +122,7 @@ class Page {
   }
 }
 
-/** Stands in for every page until the broker has said who is calling. */
+/** The placeholder page shown until the broker has identified the user. */
 function connectingPage(page) {
   const caller = page.poll(() => identify(session.authorization));
   return () => when(caller, () => null);
@@ -133,8 +133,7 @@ function signInPage(page) {
   return () => h("section.card.sign-in", form());
 }
 
-const missingPage = () => () =>
-  empty("There is no such page", "The address may have been cut off.", link([], "Go to Home"));
+const missingPage = () => () => empty("Page not found", "The URL may be incomplete.", link([], "Go to Home"));
 
 function readAddress() {
   const [, path, query] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/);
@@ -162,7 +161,7 @@ function open() {
   document.title = visible([path[1], title, "Millrace"].filter(Boolean).join(" · "));
 
   const focused = main.contains(document.activeElement) && document.activeElement.id;
-  const isSamePlace = String(current?.path) === String(path);
+  const isSamePath = String(current?.path) === String(path);
   current?.close();
   current = new Page(path, query);
   try {
@@ -172,10 +171,10 @@ function open() {
   }
   main.replaceChildren();
   render(main, current.draw());
-  // A form that was sent keeps the focus, so that a search can be refined without the mouse.
-  if (isSamePlace && focused) document.getElementById(focused)?.focus();
+  // A submitted form keeps focus, so that a search can be refined with the keyboard.
+  if (isSamePath && focused) document.getElementById(focused)?.focus();
   else if (start === signInPage) main.querySelector("input")?.focus();
-  return isSamePlace;
+  return isSamePath;
 }
 
 function drawSession() {
@@ -195,18 +194,18 @@ function drawSession() {
 }
 
 function drawConnection() {
-  if (session.silentSince === undefined) return null;
+  if (session.unreachableSince === undefined) return null;
   const others = session.brokers.filter(({ host, port }) => `${host}:${port}` !== location.host).slice(0, 6);
   const consoleOf = ({ host, port }) =>
     `${location.protocol}//${host.includes(":") ? `[${host}]` : host}:${port}/console/${location.hash}`;
   return note(
     "bad",
-    h("strong", `The broker at ${location.host} has not answered since ${clock(session.silentSince)}`),
+    h("strong", `The broker at ${location.host} has been unreachable since ${clock(session.unreachableSince)}`),
     h(
       "p",
-      "What you see is what it last said. The console keeps trying.",
+      "The data shown may be stale. The console keeps retrying.",
       others.length > 0 && [
-        " Or open this page at ",
+        " You can also open this page on ",
         others.map((broker, index) => [index > 0 && ", ", h("a", { href: consoleOf(broker) }, `broker ${broker.id}`)]),
         ".",
       ],
@@ -217,19 +216,19 @@ function drawConnection() {
 function drawFrame() {
   render(document.getElementById("session"), drawSession());
   render(document.getElementById("connection"), drawConnection());
-  main.classList.toggle("cut-off", session.silentSince !== undefined);
+  main.classList.toggle("cut-off", session.unreachableSince !== undefined);
   current.redraw();
 }
 
-async function learnBrokers() {
+async function refreshBrokers() {
   if (!session.caller || session.caller.authenticationRequired) return;
-  const answer = await call("Broker/Metadata", { brokersOnly: true }).catch(() => undefined);
-  session.brokers = answer?.brokers ?? session.brokers;
+  const response = await call("Broker/Metadata", { brokersOnly: true }).catch(() => undefined);
+  session.brokers = response?.brokers ?? session.brokers;
 }
 
 session.events.addEventListener("change", drawFrame);
-session.events.addEventListener("caller", () => (open(), learnBrokers()));
-setInterval(() => document.hidden || learnBrokers(), 15000);
+session.events.addEventListener("caller", () => (open(), refreshBrokers()));
+setInterval(() => document.hidden || refreshBrokers(), 15000);
 addEventListener("hashchange", () => {
   drawFrame();
   if (open()) return;

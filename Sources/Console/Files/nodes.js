@@ -1,14 +1,14 @@
-// Nodes: brokers with their disks, controllers with their quorum, and the dialogs that cordon and drain a broker.
+// The nodes page: brokers and disks, the controller quorum, and the cordon and drain dialogs.
 
 import { change, checkResults, command } from "./api.js";
 import { meter } from "./charts.js";
-import { askForChange } from "./dialogs.js";
+import { openChangeDialog } from "./dialogs.js";
 import { ago, bytes, capitalized, count, duration, plural, rate } from "./format.js";
 import { badge, button, card, commands, facts, faint, h, heading, note, prose, table, when } from "./view.js";
 
 export function nodesPage(page) {
   const health = page.poll(async () => (await page.call("Admin/DescribeHealth")).nodes ?? []);
-  // A broker tells of all brokers by its own copy of the metadata, also while no controller leads.
+  // A broker describes all brokers from its local metadata, even without an active controller.
   const own = page.poll(() => page.call("Admin/DescribeNode"));
   const load = page.poll(() => page.call("Admin/DescribeLoad"), 5000);
   const quorum = page.poll(() => page.call("Quorum/DescribeQuorum", {}, { timeout: 4000 }));
@@ -36,7 +36,7 @@ export function nodesPage(page) {
 }
 
 function safeToStop(node) {
-  if (!node) return faint("Not known");
+  if (!node) return faint("Unknown");
   if (node.safeToStop) return h("strong.toned.good", "Yes");
   return [h("strong.toned.warn", "No"), node.unsafeReason && h("span.small.faint", " · ", prose(node.unsafeReason))];
 }
@@ -49,14 +49,14 @@ function diskView({ path, error, totalBytes, freeBytes, fullInSeconds }) {
     "div.disk",
     { key: path },
     h("code.faint", { title: path }, path),
-    meter(`How full ${path} is`, share, tone),
+    meter(`Disk usage of ${path}`, share, tone),
     h(
       "div.row.small",
       h("span", totalBytes ? `${bytes(freeBytes)} free of ${bytes(totalBytes)}` : "Not measured yet"),
       h(
         "span.end",
         { class: tone === "accent" ? "faint" : `toned ${tone}` },
-        fullInSeconds === undefined ? "no sign of filling up" : `full in ${duration(1000 * fullInSeconds)}`,
+        fullInSeconds === undefined ? "not filling up" : `full in ${duration(1000 * fullInSeconds)}`,
       ),
     ),
   );
@@ -65,11 +65,7 @@ function diskView({ path, error, totalBytes, freeBytes, fullInSeconds }) {
 function brokerCard(page, broker, node, load) {
   const isDown = broker.fenced || node?.reachable === false;
   const state =
-    node?.reachable === false
-      ? badge("bad", "down")
-      : broker.fenced
-        ? badge("bad", "fenced")
-        : badge("good", "serving");
+    node?.reachable === false ? badge("bad", "down") : broker.fenced ? badge("bad", "fenced") : badge("good", "active");
   const known = (format, value) => (isDown || load?.reportAgeMs === undefined ? "–" : format(value));
   const details = [`${broker.host}:${broker.port}`, broker.rack && `rack ${broker.rack}`, node?.version];
   return h(
@@ -86,17 +82,17 @@ function brokerCard(page, broker, node, load) {
       h("p.small.faint", details.filter(Boolean).join(" · ")),
     ),
     facts(
-      ["Leads", count(broker.leaders)],
+      ["Leaders", count(broker.leaders)],
       ["Replicas", count(broker.replicas)],
       ["Stored", known(bytes, load?.bytes)],
-      ["Written", known(rate, load?.bytesIn)],
+      ["Produced", known(rate, load?.bytesIn)],
     ),
     h("div.stack", node?.disks?.map(diskView)),
     node?.problems?.map((text) => note("warn", h("p", prose(capitalized(text))))),
     h(
       "footer.row",
       isDown
-        ? h("p", "Start it again. If it will not come back, drain it.")
+        ? h("p", "Restart the broker. If it is permanently lost, drain it.")
         : h("p", "Safe to stop? ", safeToStop(node)),
       button(broker.cordoned ? "Uncordon" : "Cordon", () => cordon(page, broker), "small"),
       button("Drain", () => drain(page, broker), "small"),
@@ -105,7 +101,7 @@ function brokerCard(page, broker, node, load) {
 }
 
 function controllerCard(source, view, brokers, healthOf) {
-  // Without a leader nobody can describe the quorum, and the voters are shown as this broker knows them.
+  // Without a leader, DescribeQuorum fails, so the voters come from this broker's local view.
   const quorum = source.error ? undefined : source.value;
   const observers = (quorum?.observers ?? []).filter(({ id }) => !brokers.some((broker) => broker.id === id));
   const rows = [...(quorum?.voters ?? view?.voters ?? []), ...observers];
@@ -116,7 +112,7 @@ function controllerCard(source, view, brokers, healthOf) {
     return badge("plain", observers.includes(controller) ? "observer" : quorum ? "follower" : "voter");
   }
   const summary = quorum
-    ? `Epoch ${quorum.leaderEpoch} · committed up to ${count(quorum.highWatermark)}`
+    ? `Epoch ${quorum.leaderEpoch} · high watermark ${count(quorum.highWatermark)}`
     : `Last known epoch ${view?.leaderEpoch ?? 0}`;
   return card(
     "Controllers",
@@ -129,12 +125,12 @@ function controllerCard(source, view, brokers, healthOf) {
     ),
     table(
       [
-        ["Id", ({ id }) => h("strong", id)],
+        ["ID", ({ id }) => h("strong", id)],
         ["Role", role],
         ["Address", ({ host, port }) => host && `${host}:${port}`, "optional"],
-        ["Log end", ({ logEndOffset }) => (logEndOffset >= 0 ? count(logEndOffset) : "–"), "number optional"],
+        ["Log end offset", ({ logEndOffset }) => (logEndOffset >= 0 ? count(logEndOffset) : "–"), "number optional"],
         ["Lag", ({ lag }) => (lag === undefined ? "–" : count(lag)), "number"],
-        ["Caught up", ({ lastCaughtUpTimestamp: time }) => (time ? ago(time) : "–"), "number optional"],
+        ["Last caught up", ({ lastCaughtUpTimestamp: time }) => (time ? ago(time) : "–"), "number optional"],
         ["Safe to stop?", (row) => (nodeOf(row)?.reachable === false ? "–" : safeToStop(nodeOf(row))), "text"],
       ],
       rows,
@@ -154,7 +150,7 @@ function setCordon(id, isCordoned) {
 
 function cordon(page, { id, cordoned, replicas }) {
   const verb = cordoned ? "Uncordon" : "Cordon";
-  askForChange(page, {
+  openChangeDialog(page, {
     title: `${verb} broker ${id}`,
     action: `${verb} broker`,
     command: () => command(`cluster ${verb.toLowerCase()}`, [id]),
@@ -162,8 +158,8 @@ function cordon(page, { id, cordoned, replicas }) {
       text: h(
         "p",
         cordoned
-          ? `Broker ${id} gets new replicas again.`
-          : `Broker ${id} gets no new replicas. It keeps its ${plural(replicas, "replica")}, and serves them.`,
+          ? `Broker ${id} will receive new replicas again.`
+          : `Broker ${id} will receive no new replicas. It continues to serve its ${plural(replicas, "replica")}.`,
       ),
     }),
     async perform() {
@@ -175,7 +171,7 @@ function cordon(page, { id, cordoned, replicas }) {
 
 function drain(page, { id }) {
   const plan = async () => ({ moves: [], ...(await page.call("Admin/PlanDrain", { brokers: [id] })) });
-  askForChange(page, {
+  openChangeDialog(page, {
     title: `Drain broker ${id}`,
     action: "Drain broker",
     isDangerous: true,
@@ -191,10 +187,10 @@ function drain(page, { id }) {
             h("strong", `moves ${plural(moves.length, "partition")}`),
             ` to other brokers, which copy ${bytes(size)}.`,
           ),
-          h("p", "Clients go on meanwhile. The cluster does the rest by itself, also if this tab is closed."),
+          h("p", "Partitions stay available. The reassignment continues even if you close this tab."),
           h(
             "details.more",
-            h("summary", moves.length > 200 ? "The first 200 moves" : "The moves"),
+            h("summary", moves.length > 200 ? "First 200 reassignments" : "Reassignments"),
             table(
               [
                 ["Partition", ({ topic, partition }) => `${topic} · ${partition}`, "text"],
@@ -209,7 +205,7 @@ function drain(page, { id }) {
       };
     },
     async perform() {
-      // The plan is made again after the cordon, as the broker may have got replicas since the preview.
+      // Plan again after cordoning, because the broker may have received replicas since the preview.
       await setCordon(id, true);
       const reassignments = (await plan()).moves.map(({ topic, partition, replicas }) => ({
         topic,
@@ -222,7 +218,7 @@ function drain(page, { id }) {
           await change("Admin/AlterPartitionReassignments", { reassignments: reassignments.slice(first, first + 500) }),
         );
       }
-      return `Draining broker ${id}. It is empty when it has no replicas left.`;
+      return `Draining broker ${id}. The drain is complete when it has no replicas left.`;
     },
   });
 }

@@ -1,7 +1,7 @@
-// Queues, which are share groups: what waits, what workers hold, and what was given up.
+// The pages for queues (share groups): backlog, acquired records and dead letters.
 
 import { change, checkResults, command, describeTopic, inParallel, searchPartition } from "./api.js";
-import { askForChange } from "./dialogs.js";
+import { openChangeDialog } from "./dialogs.js";
 import { address, ago, byName, clock, count, duration, number, plural, sum } from "./format.js";
 import { snippet } from "./record.js";
 import {
@@ -25,16 +25,16 @@ import {
 
 export function queueTable(page, queues) {
   if (queues.length === 0)
-    return empty("No queues yet", "The workers of a queue take single records, and acknowledge each.");
+    return empty("No queues yet", "Consumers in a share group acquire and acknowledge individual records.");
   const found = queues.filter(({ group }) => matchesFilter(page, group)).sort((a, b) => byName(a.group, b.group));
-  if (found.length === 0) return empty("No queue has such a name");
+  if (found.length === 0) return empty("No matching queues");
   const { rows, pager } = paged(page, found, "queues");
   return [
     table(
       [
         ["Queue", ({ group }) => link(["queues", group], group), "name"],
-        ["Dead letters go to", ({ settings }) => deadLetterLink(settings), "text"],
-        ["Workers", ({ workers }) => count(workers?.length), "number"],
+        ["Dead-letter topic", ({ settings }) => deadLetterLink(settings), "text"],
+        ["Consumers", ({ workers }) => count(workers?.length), "number"],
       ],
       rows,
       ({ group }) => group,
@@ -43,10 +43,9 @@ export function queueTable(page, queues) {
   ];
 }
 
-const deadLetterLink = ({ deadLetterTopic: topic } = {}) =>
-  topic ? link(["records", topic], topic) : faint("nowhere");
+const deadLetterLink = ({ deadLetterTopic: topic } = {}) => (topic ? link(["records", topic], topic) : faint("none"));
 
-/** The queue, and for each partition how many of its records nobody has looked at yet. */
+/** Describes a queue, with the number of waiting records in each partition. */
 async function describeQueue(page, group) {
   const { partitions = [], workers = [], settings = {}, blocked = [] } = await page.call("Queues/Describe", { group });
   await inParallel(partitions, async (state) => {
@@ -57,37 +56,38 @@ async function describeQueue(page, group) {
       isolation: "ISOLATION_READ_COMMITTED",
     };
     const end = await page.call("Broker/ListOffsets", request).catch(() => undefined);
-    state.heldCount = sum(state.acquired ?? [], (held) => held.count);
+    state.acquiredCount = sum(state.acquired ?? [], (held) => held.count);
     if (end)
-      state.waiting = Math.max(0, end.offset - number(state.nextOffset)) + number(state.unfinished) - state.heldCount;
+      state.waiting =
+        Math.max(0, end.offset - number(state.nextOffset)) + number(state.unfinished) - state.acquiredCount;
   });
   return { group, partitions, workers, settings, blocked };
 }
 
-// The command `millrace group redeliver` remembers in this consumer group which dead letters it has dealt with.
+// The consumer group in which `millrace group redeliver` stores its position in the dead-letter topic.
 const cursorGroup = (group) => `${group}.redeliver`;
 
-/** What the headers of a dead letter say. Its original may have such headers, too, and those of the queue come last. */
-function factsOf({ headers = [] }) {
+/** Parses a dead letter's headers. The original record may have the same headers, so the last ones win. */
+function parseDeadLetter({ headers = [] }) {
   const fact = (name) => headers.findLast((header) => header.name === `dead-letter-${name}`)?.value?.text;
   const origin = { topic: fact("topic"), partition: number(fact("partition")), offset: fact("offset") };
   return { group: fact("group"), origin, reason: fact("reason"), deliveries: fact("deliveries") };
 }
 
 /**
- * The dead letters that were not delivered again yet, at most `maxHits` of each partition, and where reading ended.
+ * Returns up to `maxHits` dead letters per partition that were not yet redelivered, and the offsets reached.
  *
- * A letter that was cut off may lack its last headers, and is read in full. `known` saves doing that twice.
+ * A truncated search hit may lack its last headers, so it is fetched in full and cached in `known`.
  */
 async function readDeadLetters(page, group, topic, maxHits, known = new Map()) {
-  async function factsOfWhole(partition, offset) {
-    const place = `${topic}/${partition}/${offset}`;
-    if (!known.has(place)) {
+  async function fetchDeadLetter(partition, offset) {
+    const key = `${topic}/${partition}/${offset}`;
+    if (!known.has(key)) {
       const { records = [] } = await page.call("Broker/Fetch", { topic, partition, offset, maxBytes: 1 });
       if (records[0]?.offset !== offset) throw new Error(`The dead letter at offset ${offset} can't be read.`);
-      known.set(place, factsOf(records[0]));
+      known.set(key, parseDeadLetter(records[0]));
     }
-    return known.get(place);
+    return known.get(key);
   }
   const { partitions } = await describeTopic(page.call, topic);
   const { offsets = [] } = await page
@@ -105,7 +105,7 @@ async function readDeadLetters(page, group, topic, maxHits, known = new Map()) {
     });
     const letters = [];
     for (const { record, truncated } of hits) {
-      const letter = truncated ? await factsOfWhole(partition, record.offset) : factsOf(record);
+      const letter = truncated ? await fetchDeadLetter(partition, record.offset) : parseDeadLetter(record);
       if (letter.group === group) letters.push({ ...letter, partition, record });
     }
     return {
@@ -134,19 +134,18 @@ export function queuePage(page, group) {
     const isKnown = partitions.every((partition) => partition.waiting !== undefined);
     return [
       figures(
-        ["Waiting", isKnown ? total("waiting") : undefined, `${total("delayed")} of them for their time`],
-        ["Held", total("heldCount"), `by ${plural(workers.length, "worker")}`],
-        ["Given up", total("discarded"), "rejected, or tried too often"],
-        ["Missed", total("expired"), "deleted before they were done"],
+        ["Waiting", isKnown ? total("waiting") : undefined, `${total("delayed")} delayed`],
+        ["Acquired", total("acquiredCount"), `by ${plural(workers.length, "consumer")}`],
+        ["Discarded", total("discarded"), "rejected, or delivery limit reached"],
+        ["Expired", total("expired"), "deleted before acknowledgement"],
       ),
       ...blocked.map(({ topic, partition, message }) =>
         h("p", badge("bad", "Blocked"), ` ${topic}-${partition}: ${message}`),
       ),
-      card("Held by workers", null, heldTable(page, partitions)),
+      card("Acquired records", null, acquiredTable(page, partitions)),
       card(
         "Dead letters",
-        dead.value?.letters?.length > 0 &&
-          button("Deliver again", () => redeliver(page, group, dead.value.topic), "small"),
+        dead.value?.letters?.length > 0 && button("Redeliver", () => redeliver(page, group, dead.value.topic), "small"),
         when(dead, (found) => deadLetterTable(page, found)),
       ),
       h(
@@ -156,11 +155,11 @@ export function queuePage(page, group) {
           "Settings",
           button("Configure", () => configure(page, group, settings), "small"),
           facts(
-            ["Lock", duration(settings.lockMs)],
-            ["Deliveries", `${settings.maxDeliveries} at most`],
-            ["Back-off", duration(settings.backoffMs)],
+            ["Lock duration", duration(settings.lockMs)],
+            ["Delivery limit", settings.maxDeliveries],
+            ["Backoff", duration(settings.backoffMs)],
             ["Order", settings.orderByKey ? "by key" : "any"],
-            ["Dead letters", deadLetterLink(settings)],
+            ["Dead-letter topic", deadLetterLink(settings)],
           ),
         ),
       ),
@@ -177,11 +176,11 @@ export function queuePage(page, group) {
 const recordLink = ({ topic, partition, offset }) =>
   link(["records", topic, partition, offset], topic, faint(` · ${partition}:${offset}`));
 
-function heldTable(page, partitions) {
+function acquiredTable(page, partitions) {
   const all = partitions.flatMap(({ topic, partition, acquired = [] }) =>
     acquired.map((run) => ({ topic, partition, ...run })),
   );
-  if (all.length === 0) return h("p.faint", "No worker holds a record now.");
+  if (all.length === 0) return h("p.faint", "No records are currently acquired.");
   const { rows, pager } = paged(
     page,
     all.sort((a, b) => a.acquiredAt - b.acquiredAt),
@@ -192,9 +191,9 @@ function heldTable(page, partitions) {
     table(
       [
         ["Record", (held) => [recordLink(held), held.count > 1 && faint(` and ${count(held.count - 1)} more`)], "name"],
-        ["Worker", ({ worker }) => worker, "text"],
-        ["Delivery", ({ deliveryCount }) => deliveryCount, "number optional"],
-        ["Taken", ({ acquiredAt }) => ago(acquiredAt), "number"],
+        ["Consumer", ({ worker }) => worker, "text"],
+        ["Delivery count", ({ deliveryCount }) => deliveryCount, "number optional"],
+        ["Acquired", ({ acquiredAt }) => ago(acquiredAt), "number"],
       ],
       rows,
       ({ topic, partition, offset }) => `${topic}/${partition}/${offset}`,
@@ -204,8 +203,8 @@ function heldTable(page, partitions) {
 }
 
 function deadLetterTable(page, { topic, letters, hasMore }) {
-  if (!topic) return h("p.faint", "This queue has no dead-letter topic, so it keeps no copy of what it gives up.");
-  if (letters.length === 0) return h("p.faint", "No dead letter waits to be delivered again.");
+  if (!topic) return h("p.faint", "This queue has no dead-letter topic, so discarded records are not copied.");
+  if (letters.length === 0) return h("p.faint", "No dead letters are awaiting redelivery.");
   const { rows, pager } = paged(page, letters, "dead", 10);
   return [
     table(
@@ -219,7 +218,7 @@ function deadLetterTable(page, { topic, letters, hasMore }) {
           "snippet optional",
         ],
         ["Deliveries", ({ deliveries }) => deliveries, "number optional"],
-        ["Given up", ({ record }) => clock(record.timestamp), "number"],
+        ["Time", ({ record }) => clock(record.timestamp), "number"],
       ],
       rows,
       ({ partition, record }) => `${partition}/${record.offset}`,
@@ -239,16 +238,16 @@ function deadLetterTable(page, { topic, letters, hasMore }) {
 }
 
 function partitionTable(page, partitions) {
-  if (partitions.length === 0) return h("p.faint", "No worker has asked for records yet.");
+  if (partitions.length === 0) return h("p.faint", "No consumer has requested records yet.");
   const { rows, pager } = paged(page, partitions, "page", 24);
   return [
     table(
       [
         ["Partition", ({ topic, partition }) => link(["topics", topic], topic, faint(` · ${partition}`)), "name"],
-        ["Done below", ({ startOffset }) => startOffset, "number optional"],
+        ["Start offset", ({ startOffset }) => startOffset, "number optional"],
         ["Waiting", ({ waiting }) => (waiting === undefined ? "–" : count(waiting)), "number"],
-        ["Held", ({ heldCount }) => count(heldCount), "number"],
-        ["Given up", ({ discarded }) => count(discarded), "number"],
+        ["Acquired", ({ acquiredCount }) => count(acquiredCount), "number"],
+        ["Discarded", ({ discarded }) => count(discarded), "number"],
       ],
       rows,
       ({ topic, partition }) => `${topic}/${partition}`,
@@ -257,7 +256,7 @@ function partitionTable(page, partitions) {
   ];
 }
 
-/** The offsets of the letters' originals that their topics still have, as requests of Queues/Redeliver. */
+/** Builds Queues/Redeliver requests for the original records that still exist. */
 async function originalsOf(page, group, letters) {
   const origins = letters.map((letter) => letter.origin).filter(({ topic, offset }) => topic && /^\d+$/.test(offset));
   const byPartition = Map.groupBy(origins, ({ topic, partition }) => `${topic}/${partition}`);
@@ -280,9 +279,9 @@ async function originalsOf(page, group, letters) {
 }
 
 function redeliver(page, group, topic) {
-  askForChange(page, {
-    title: "Deliver dead letters again",
-    action: "Deliver again",
+  openChangeDialog(page, {
+    title: "Redeliver dead letters",
+    action: "Redeliver",
     command: () => command("group redeliver", [group]),
     async preview() {
       const { letters, hasMore, cursors } = await readDeadLetters(page, group, topic, 1000);
@@ -294,29 +293,24 @@ function redeliver(page, group, topic) {
         total,
         isIncomplete: letters.length === 0,
         text: [
-          h(
-            "p",
-            "The workers of this queue get ",
-            h("strong", plural(total, "record")),
-            " again, as if for the first time.",
-          ),
+          h("p", "Redelivers ", h("strong", plural(total, "record")), " with a reset delivery count."),
           letters.length > total &&
-            h("p", `Left out, as deleted or named twice: ${plural(letters.length - total, "record")}.`),
-          hasMore && h("p", "More dead letters wait behind these."),
+            h("p", `Skipped as deleted or duplicate: ${plural(letters.length - total, "record")}.`),
+          hasMore && h("p", "More dead letters remain after these."),
         ],
       };
     },
     async perform(_, { requests, cursors, total }) {
       for (const request of requests) await change("Queues/Redeliver", request);
       checkResults(await change("Groups/CommitOffsets", { group: cursorGroup(group), offsets: cursors }));
-      return `Delivering ${plural(total, "record")} again`;
+      return `Redelivering ${plural(total, "record")}`;
     },
   });
 }
 
 function configure(page, group, settings) {
   const before = { lockMs: 0, maxDeliveries: 0, backoffMs: 0, deadLetterTopic: "", orderByKey: false, ...settings };
-  /** The settings that differ from those in force. */
+  /** Returns the settings that differ from the current ones. */
   const changesOf = (values) =>
     Object.fromEntries(
       Object.entries(values)
@@ -327,24 +321,24 @@ function configure(page, group, settings) {
         .filter(([name, value]) => value !== before[name]),
     );
   const sentences = {
-    lockMs: (value) => `A worker has ${duration(value)} for a record.`,
-    maxDeliveries: (value) => `A record is given up after delivery number ${value}.`,
-    backoffMs: (value) => `A released record waits ${duration(value)}, and twice as long each further time.`,
+    lockMs: (value) => `A consumer holds a record's lock for ${duration(value)}.`,
+    maxDeliveries: (value) => `A record is discarded after delivery number ${value}.`,
+    backoffMs: (value) => `A released record is delayed by ${duration(value)}, doubling with each attempt.`,
     deadLetterTopic: (value) =>
-      value ? `What is given up is copied to ${value}.` : "No copy is kept of what is given up.",
+      value ? `Discarded records are copied to ${value}.` : "Discarded records are not copied.",
     orderByKey: (value) =>
-      value ? "One record of a key is out at a time." : "Records are handed out whatever their keys are.",
+      value ? "Only one record per key is in flight at a time." : "Records are delivered regardless of key.",
   };
   const numeric = (label, name) => field(label, name, { type: "number", min: 0, value: before[name] });
-  askForChange(page, {
+  openChangeDialog(page, {
     title: `Configure ${group}`,
     action: "Configure queue",
     fields: () => [
       h(
         "div.fields",
-        numeric("Lock in ms", "lockMs"),
-        numeric("Deliveries at most", "maxDeliveries"),
-        numeric("Back-off in ms", "backoffMs"),
+        numeric("Lock duration (ms)", "lockMs"),
+        numeric("Delivery limit", "maxDeliveries"),
+        numeric("Backoff (ms)", "backoffMs"),
       ),
       h(
         "div.fields",
@@ -371,12 +365,12 @@ function configure(page, group, settings) {
     },
     preview(values) {
       const changes = Object.entries(changesOf(values));
-      if (changes.length === 0) return { isIncomplete: true, text: h("p", "Nothing is changed yet.") };
+      if (changes.length === 0) return { isIncomplete: true, text: h("p", "No changes yet.") };
       return { text: changes.map(([name, value]) => h("p", sentences[name](value))) };
     },
     async perform(values) {
       await change("Queues/Configure", { group, settings: changesOf(values) });
-      return `Configured the queue ${group}`;
+      return `Configured queue ${group}`;
     },
   });
 }

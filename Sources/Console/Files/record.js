@@ -1,33 +1,33 @@
-// A record as a line of a list, decoded, as a call for curl, and on a page of its own. Also the dialog that writes one.
+// Record rendering (list row, decoded view, curl command and record page), and the produce dialog.
 
 import { change, checkResults, command, curl, searchPartition } from "./api.js";
-import { askForChange } from "./dialogs.js";
+import { openChangeDialog } from "./dialogs.js";
 import { address, bytes, clock, instant, number, pairs, plural, quoted } from "./format.js";
 import { commands, copyButton, empty, faint, field, h, heading, link, note, when } from "./view.js";
 
 const rawBytes = (payload) => Uint8Array.from(atob(payload.bytes), (character) => character.charCodeAt(0));
 const hex = (value, digits = 2) => value.toString(16).padStart(digits, "0");
 
-/** Payloads beyond this many characters or bytes are cut on the screen, so that a large record does not stall the page. */
+/** Longer payloads are truncated for display, so that a large record does not freeze the page. */
 const shownLimit = 65536;
 
-/** The most bytes of one record that Broker/Search gives. */
+/** The maximum size of a record returned by Broker/Search. */
 const largestHit = 8 * 1024 * 1024;
 
-/** A payload in one short line. */
+/** Formats a payload as one short line. */
 export function snippet(payload) {
   if (!payload) return "";
   if (payload.bytes === undefined) return (payload.text ?? "").slice(0, 400);
   return `0x${[...rawBytes({ bytes: payload.bytes.slice(0, 64) })].map((byte) => hex(byte)).join("")}`;
 }
 
-/** The record at an offset or the first one after it, as a hit of Broker/Search, if there is one. */
+/** Returns the first record at or after an offset as a Broker/Search hit, if there is one. */
 export async function readRecord(page, topic, partition, offset, maxHitBytes) {
   const { hits } = await searchPartition(page.call, { topic, partition, fromOffset: offset, maxHits: 1, maxHitBytes });
   return hits[0];
 }
 
-/** Indents JSON token by token, as parsing it would round large numbers and drop repeated names. */
+/** Indents JSON token by token, because parsing would round large numbers and drop duplicate keys. */
 function indentedJSON(text) {
   try {
     if (!/^\s*[[{]/.test(text)) return undefined;
@@ -64,18 +64,18 @@ function hexDump(data) {
   return lines.join("\n") + (data.length > shownLimit / 16 ? "\n…" : "");
 }
 
-/** What binary data may be, by the habits of Kafka's serializers. */
+/** Guesses the type of binary data from the formats of common Kafka serializers. */
 function guessOf(data) {
   const view = new DataView(data.buffer);
   if (data.length === 4) return `binary, as an integer ${view.getInt32(0)}`;
   if (data.length === 8) return `binary, as an integer ${view.getBigInt64(0)}`;
-  return data.length > 5 && data[0] === 0 ? `binary, perhaps of the schema ${view.getUint32(1)}` : "binary";
+  return data.length > 5 && data[0] === 0 ? `binary, possibly schema ID ${view.getUint32(1)}` : "binary";
 }
 
 function decoded(payload) {
   const text = payload.text ?? "";
   const data = payload.bytes === undefined ? new TextEncoder().encode(text) : rawBytes(payload);
-  // Small numbers are valid UTF-8, too, but text has no zero bytes.
+  // Small integers are also valid UTF-8, but text contains no zero bytes.
   if (payload.bytes !== undefined || text.includes("\0")) return [guessOf(data), data.length, hexDump(data)];
   if (text.length > shownLimit) return ["text", data.length, `${text.slice(0, shownLimit)}…`];
   const json = indentedJSON(text);
@@ -88,24 +88,26 @@ function payloadView(title, payload, absent) {
   return h("section", h("h3", `${title} · ${kind} · ${bytes(size)}`), size > 0 && h("pre", { tabindex: 0 }, content));
 }
 
-/** All of a record. `isWhole` says that nothing of it was cut off, so that it can be written again. */
+/** Renders a record in full. `isWhole` means that it is not truncated and can be produced again. */
 function recordView(topic, partition, record, isWhole) {
   const { key, value, headers = [], offset, timestamp } = record;
-  const place = address(["records", topic, partition, offset]);
+  const url = address(["records", topic, partition, offset]);
   return h(
     "div.record.stack",
-    h("p.small.faint", h("a", { href: place }, `Partition ${partition}, offset ${offset}`), ` · ${instant(timestamp)}`),
+    h("p.small.faint", h("a", { href: url }, `Partition ${partition}, offset ${offset}`), ` · ${instant(timestamp)}`),
     !isWhole &&
       note(
         "plain",
         h(
           "p",
-          "This is only the beginning of a large record. ",
-          location.hash === place ? "The command below shows all of it." : h("a", { href: place }, "Open all of it."),
+          "This large record is truncated. ",
+          location.hash === url
+            ? "The command below prints it in full."
+            : h("a", { href: url }, "Open the full record."),
         ),
       ),
     payloadView("Key", key, "none"),
-    payloadView("Value", value, "none, which deletes the key in a compacted topic"),
+    payloadView("Value", value, "null (a tombstone in a compacted topic)"),
     headers.length > 0 &&
       h(
         "section",
@@ -125,7 +127,7 @@ function recordView(topic, partition, record, isWhole) {
       ),
     h(
       "div.row",
-      copyButton("Copy as curl: read", () =>
+      copyButton("Copy as curl: fetch", () =>
         curl("Broker/Search", {
           topic,
           partition,
@@ -135,7 +137,7 @@ function recordView(topic, partition, record, isWhole) {
         }),
       ),
       isWhole &&
-        copyButton("Copy as curl: write again", () =>
+        copyButton("Copy as curl: produce", () =>
           curl("Broker/Produce", { topic, records: [{ key, value, headers }] }),
         ),
       isWhole &&
@@ -145,10 +147,10 @@ function recordView(topic, partition, record, isWhole) {
   );
 }
 
-/** What tells a hit from all others of its topic. */
-export const placeOf = ({ partition, record }) => `${partition}:${record.offset}`;
+/** Identifies a hit within its topic. */
+export const hitKey = ({ partition, record }) => `${partition}:${record.offset}`;
 
-/** A payload in one line, in which the text that was searched for is marked and in sight. */
+/** Renders a payload as one line, with the search text highlighted and in view. */
 function marked(payload, needle) {
   const at = needle ? (payload?.text?.indexOf(needle) ?? -1) : -1;
   if (at < 0) return snippet(payload);
@@ -157,7 +159,7 @@ function marked(payload, needle) {
   return [start > 0 && "…", payload.text.slice(start, at), h("mark", needle), payload.text.slice(end, end + 300)];
 }
 
-/** Records in lines that open. `opened` has the places of those that are open. */
+/** Renders an expandable list of records. `opened` contains the keys of the expanded ones. */
 export function recordList(page, topic, hits, opened) {
   const titles = ["Time", "Partition:offset", "Key", "Value"];
   return h(
@@ -171,26 +173,26 @@ export function recordList(page, topic, hits, opened) {
       "ol",
       hits.map((hit) => {
         const { partition, record, truncated } = hit;
-        const place = placeOf(hit);
+        const id = hitKey(hit);
         function toggle({ target }) {
-          if (target.open) opened.add(place);
-          else opened.delete(place);
+          if (target.open) opened.add(id);
+          else opened.delete(id);
           page.redraw();
         }
         return h(
           "li",
-          { key: place },
+          { key: id },
           h(
             "details",
             { ontoggle: toggle },
             h(
               "summary.line.mono",
               faint(clock(record.timestamp, "millisecond")),
-              h("span.faint", { title: `Partition ${partition}, offset ${record.offset}` }, place),
+              h("span.faint", { title: `Partition ${partition}, offset ${record.offset}` }, id),
               h("span.toned.accent", marked(record.key, page.query.text)),
               record.value ? h("span", marked(record.value, page.query.text)) : faint("no value"),
             ),
-            opened.has(place) && recordView(topic, partition, record, !truncated),
+            opened.has(id) && recordView(topic, partition, record, !truncated),
           ),
         );
       }),
@@ -199,9 +201,10 @@ export function recordList(page, topic, hits, opened) {
 }
 
 export function recordPage(page, topic, partitionText, offset) {
-  if (!/^\d+$/.test(partitionText) || !/^\d+$/.test(offset)) throw new Error("A partition and an offset are numbers.");
+  if (!/^\d+$/.test(partitionText) || !/^\d+$/.test(offset))
+    throw new Error("The partition and offset must be numbers.");
   const partition = number(partitionText);
-  // A record never changes, so it is read until it is there, and no more after that.
+  // Records are immutable, so polling stops once the record is found.
   const source = page.poll(async (known) => {
     if (known?.record?.offset === offset) return known;
     const hit = await readRecord(page, topic, partition, offset, largestHit);
@@ -210,7 +213,7 @@ export function recordPage(page, topic, partitionText, offset) {
   return () => [
     heading(`Offset ${offset} of partition ${partition}`, {
       above: [link(["records"], "Records"), faint(" / "), link(["records", topic], topic)],
-      below: source.value?.view && `Written ${clock(source.value.record.timestamp, "millisecond")}`,
+      below: source.value?.view && `Produced ${clock(source.value.record.timestamp, "millisecond")}`,
     }),
     h(
       "section.card",
@@ -221,8 +224,8 @@ export function recordPage(page, topic, partitionText, offset) {
           empty(
             "There is no record at this offset",
             record
-              ? "It was deleted or aborted, or the offset marks the end of a transaction."
-              : "It has not been written, or not been committed.",
+              ? "It was deleted or aborted, or the offset holds a transaction marker."
+              : "It has not been produced or committed yet.",
             record && link(["records", topic, partition, record.offset], `The next one is at ${record.offset}`),
           ),
       ),
@@ -233,17 +236,17 @@ export function recordPage(page, topic, partitionText, offset) {
 
 export function produceRecord(page, topic) {
   const headersOf = (text) => pairs(text).map(([name, value = ""]) => [name, value]);
-  askForChange(page, {
-    title: `Write a record to ${topic.name}`,
-    action: "Write record",
+  openChangeDialog(page, {
+    title: `Produce a record to ${topic.name}`,
+    action: "Produce record",
     fields: () => [
       h(
         "div.fields",
         field("Key", "key", { id: "new-key", placeholder: "none" }),
-        field("Partition", "partition", { id: "new-partition", type: "number", min: 0, placeholder: "by the key" }),
+        field("Partition", "partition", { id: "new-partition", type: "number", min: 0, placeholder: "by key" }),
       ),
       field("Value", "value", { rows: 5 }),
-      field("Headers", "headers", { rows: 2, placeholder: "name=value", hint: "One in each line." }),
+      field("Headers", "headers", { rows: 2, placeholder: "name=value", hint: "One per line." }),
     ],
     command: ({ key, value = "", partition, headers }) =>
       `printf '%s\\n' ${quoted(JSON.stringify({ value }))} | ${command("produce", [topic.name], {
@@ -254,10 +257,12 @@ export function produceRecord(page, topic) {
       })}`,
     preview({ key, value, partition }) {
       const last = topic.partitions.length - 1;
-      if (partition && !topic.partitions[partition]) throw new Error(`The topic has the partitions 0 to ${last}.`);
-      const place = partition ? `partition ${partition}` : key ? "the partition of its key" : "any partition";
+      if (partition && !topic.partitions[partition]) throw new Error(`Valid partitions are 0 to ${last}.`);
+      const destination = partition ? `partition ${partition}` : key ? "the partition of its key" : "any partition";
       const [kind, size] = decoded({ text: value });
-      return { text: h("p", size ? `Appends ${bytes(size)} of ${kind}` : "Appends an empty value", ` to ${place}.`) };
+      return {
+        text: h("p", size ? `Appends ${bytes(size)} of ${kind}` : "Appends an empty value", ` to ${destination}.`),
+      };
     },
     async perform({ key, value, partition, headers }) {
       const record = {
@@ -267,7 +272,7 @@ export function produceRecord(page, topic) {
       };
       const request = { topic: topic.name, partition: partition ? number(partition) : undefined, records: [record] };
       const [result] = checkResults(await change("Broker/Produce", request));
-      return `Written to partition ${result.partition} at offset ${result.baseOffset}`;
+      return `Produced to partition ${result.partition} at offset ${result.baseOffset}`;
     },
   });
 }

@@ -1,6 +1,6 @@
-// The records of a topic: the newest ones as they come, or those that a search in the brokers finds.
+// The records page: a live tail of a topic, or the results of a broker-side search.
 
-import { command, describeTopic, inParallel, width } from "./api.js";
+import { command, describeTopic, inParallel, maxConcurrency } from "./api.js";
 import { meter } from "./charts.js";
 import {
   address,
@@ -17,7 +17,7 @@ import {
   splitPair,
   sum,
 } from "./format.js";
-import { placeOf, produceRecord, recordList } from "./record.js";
+import { hitKey, produceRecord, recordList } from "./record.js";
 import {
   badge,
   button,
@@ -38,7 +38,7 @@ import {
   when,
 } from "./view.js";
 
-/** So many records are in the tail, and after so many hits a search waits to be asked for more. */
+/** The number of records in the tail, and the number of hits after which a search pauses. */
 const tailLength = 30;
 const hitsAtOnce = 100;
 const conditions = ["text", "key", "header", "json", "from", "to"];
@@ -59,7 +59,7 @@ export function chooseTopicPage(page) {
       page,
       all.filter((topic) => matchesFilter(page, topic.name)),
     );
-    if (rows.length === 0) return empty("No topic has such a name");
+    if (rows.length === 0) return empty("No matching topics");
     return [
       table(
         [
@@ -74,7 +74,7 @@ export function chooseTopicPage(page) {
   }
 
   return () => [
-    heading("Records", { below: "Choose a topic to watch its records, to search them, or to write one." }),
+    heading("Records", { below: "Choose a topic to tail, search or produce records." }),
     h("section.card", h("header", filterBox(page, "Filter topics")), when(topics, list)),
     commands(command("topic list")),
   ];
@@ -89,7 +89,7 @@ export function recordsPage(page, name) {
       above: link(["records"], "Records"),
       actions: metadata.value && [
         h("a.button", { href: address(["topics", name]) }, "Topic"),
-        button("Write a record", () => produceRecord(page, metadata.value)),
+        button("Produce a record", () => produceRecord(page, metadata.value)),
       ],
     }),
     searchForm(page, isSearch),
@@ -109,7 +109,7 @@ function searchForm(page, isSearch) {
     "form.card.search",
     { role: "search", onsubmit: submit },
     box("Text", "text", "in the key or the value", { "data-shortcut": true }),
-    box("Key", "key", "the whole key"),
+    box("Key", "key", "exact match"),
     box("Header", "header", "name or name=value"),
     box("JSON path", "json", "items[*].sku=42"),
     box("From", "from", "-15m or 14:02"),
@@ -123,19 +123,19 @@ function searchForm(page, isSearch) {
   );
 }
 
-/** The numbers of the partitions that the address asks for. */
+/** Returns the partitions that the URL selects. */
 async function partitionsOf(page, name) {
   const all = (await describeTopic(page.call, name)).partitions.map(({ partition }) => partition);
   const { partition } = page.query;
   if (!partition) return all;
-  if (!all.includes(number(partition))) throw new Error(`The topic has the partitions ${ranges(all)}.`);
+  if (!all.includes(number(partition))) throw new Error(`Valid partitions are ${ranges(all)}.`);
   return [number(partition)];
 }
 
 const byTime = (a, b) =>
   a.record.timestamp - b.record.timestamp || a.partition - b.partition || a.record.offset - b.record.offset;
 
-/** Tells of partitions that could not be read, from a map of their numbers to errors. */
+/** Renders a warning about unreadable partitions, from a map of partition to error. */
 function failureNote(failures) {
   const [first] = failures.values();
   return (
@@ -149,7 +149,7 @@ function failureNote(failures) {
           "p",
           h(
             "strong",
-            `Records of ${failures.size > 1 ? "the partitions" : "partition"} ${ranges([...failures.keys()])} are missing here: `,
+            `Records of ${failures.size > 1 ? "partitions" : "partition"} ${ranges([...failures.keys()])} could not be loaded: `,
           ),
           first.message,
         ),
@@ -166,7 +166,7 @@ function tail(page, topic) {
   let partitions,
     rounds = 0;
 
-  // Each round reads only the newest records of each partition, so that a busy topic costs no more than a quiet one.
+  // Each poll reads only the latest records of each partition, so that a busy topic costs no more than an idle one.
   async function readNewest(partition) {
     const most = Math.max(3, Math.min(tailLength, Math.ceil(400 / partitions.length)));
     const latest = { topic, partition, latest: true, isolation: "ISOLATION_READ_COMMITTED" };
@@ -187,16 +187,16 @@ function tail(page, topic) {
     }
   }
 
-  // The list stands still while somebody reads a record or selects text in it.
+  // The list pauses while the user has a record open or text selected.
   const isHeld = () =>
     opened.size > 0 || !getSelection().isCollapsed || document.activeElement.matches(".records :focus-visible");
   let newest = [];
   const source = page.poll(async (shown) => {
     if (shown && (isPaused || isHeld())) return shown;
     if (rounds++ % 10 === 0 || !partitions || failures.size > 0) partitions = await partitionsOf(page, topic);
-    // What has just arrived goes to the top, also if its producer has given it an old timestamp.
+    // New arrivals go to the top, even if they have old timestamps.
     const all = [...(await inParallel(partitions, readNewest)).flat().sort(byTime).reverse(), ...newest];
-    newest = [...new Map(all.map((hit) => [placeOf(hit), hit])).values()].slice(0, tailLength);
+    newest = [...new Map(all.map((hit) => [hitKey(hit), hit])).values()].slice(0, tailLength);
     return shown && (isPaused || isHeld()) ? shown : newest;
   }, 1000);
 
@@ -207,14 +207,14 @@ function tail(page, topic) {
 
   return () => [
     card(
-      "Newest records",
+      "Latest records",
       source.value &&
         h(
           "div.row",
           isPaused
             ? badge("plain", "paused")
             : isHeld()
-              ? badge("plain", "waits while you read")
+              ? badge("plain", "paused while you read")
               : !source.error && badge("good", "live"),
           button(isPaused ? "Resume" : "Pause", togglePause, "small"),
         ),
@@ -222,17 +222,17 @@ function tail(page, topic) {
       when(source, (hits) =>
         hits.length > 0
           ? recordList(page, topic, hits, opened)
-          : empty("No records yet", "They appear here as soon as they are written."),
+          : empty("No records yet", "Records appear here as they are produced."),
       ),
     ),
     commands(command("consume", [topic], { partition: page.query.partition, "read-committed": true, format: "json" })),
   ];
 }
 
-/** The conditions of the address, as Broker/Search takes them. */
+/** Converts the URL parameters to a Broker/Search request. */
 function searchRequest({ text, key, header = "", json = "", from, to }) {
   const [headerName, headerValue] = splitPair(header);
-  // A name in a JSON path may hold an equals sign between brackets.
+  // A bracketed name in a JSON path may contain an equals sign.
   const [, jsonPath, jsonValue] = json.match(/^((?:\["(?:[^"\\]|\\.)*"\]|[^=])*)(?:=(.*))?$/s);
   return {
     text,
@@ -246,11 +246,11 @@ function searchRequest({ text, key, header = "", json = "", from, to }) {
   };
 }
 
-/** A search in all partitions. Each call looks through a part of one partition, and the partitions take turns. */
+/** A search across all partitions. Each call scans part of one partition, in round-robin order. */
 class Search {
   hits = [];
   failures = new Map();
-  /** For each partition where it goes on, and how many bytes it has looked through and has left. */
+  /** The next offset, and the bytes scanned and remaining, of each partition. */
   cursors = [];
   waiting = [];
   limit = 0;
@@ -263,7 +263,7 @@ class Search {
     this.topic = topic;
   }
 
-  /** Begins the search, or goes on with it, until it has another lot of hits. */
+  /** Starts or resumes the search until it has another page of hits. */
   async run() {
     const start = performance.now();
     [this.isRunning, this.error, this.limit] = [true, undefined, this.hits.length + hitsAtOnce];
@@ -274,7 +274,7 @@ class Search {
         this.cursors = (await partitionsOf(this.page, this.topic)).map((partition) => ({ partition }));
       this.failures.clear();
       this.waiting = this.cursors.filter((cursor) => !cursor.isDone);
-      await Promise.all(Array.from({ length: width }, () => this.#work()));
+      await Promise.all(Array.from({ length: maxConcurrency }, () => this.#work()));
     } catch (error) {
       this.error = error;
     }
@@ -291,10 +291,10 @@ class Search {
     while (this.waiting.length > 0 && this.hits.length < this.limit && !this.page.signal.aborted) {
       const cursor = this.waiting.shift();
       const { partition, fromOffset, toOffset } = cursor;
-      // A partition with many hits leaves room for those of the others.
+      // Limit the hits per call so that one partition does not fill the page.
       const maxHits = Math.min(this.limit - this.hits.length, Math.max(5, Math.ceil(hitsAtOnce / this.cursors.length)));
       try {
-        const answer = await this.page.call("Broker/Search", {
+        const response = await this.page.call("Broker/Search", {
           ...this.request,
           topic: this.topic,
           partition,
@@ -302,18 +302,18 @@ class Search {
           toOffset,
           maxHits,
         });
-        this.hits.push(...(answer.hits ?? []).map((hit) => ({ ...hit, partition })));
+        this.hits.push(...(response.hits ?? []).map((hit) => ({ ...hit, partition })));
         Object.assign(cursor, {
-          fromOffset: answer.nextOffset,
-          toOffset: answer.endOffset,
-          isDone: answer.nextOffset === undefined,
-          scanned: number(cursor.scanned) + number(answer.scannedBytes),
-          remaining: number(answer.remainingBytes),
+          fromOffset: response.nextOffset,
+          toOffset: response.endOffset,
+          isDone: response.nextOffset === undefined,
+          scanned: number(cursor.scanned) + number(response.scannedBytes),
+          remaining: number(response.remainingBytes),
         });
         if (!cursor.isDone) this.waiting.push(cursor);
       } catch (error) {
         this.failures.set(partition, error);
-        // These would be the same in every partition.
+        // These errors would recur in every partition.
         if (error.isDenied || error.status === 400 || error.status === 0) {
           this.error = error;
           this.stop();
@@ -331,12 +331,12 @@ class Search {
     return sum(this.cursors, (cursor) => cursor.scanned);
   }
 
-  /** From 0 to 1. Partitions that were not asked yet count as if they were as large as the others. */
+  /** The progress from 0 to 1. Partitions not yet scanned are assumed to be of average size. */
   get progress() {
     if (this.isComplete) return 1;
-    const asked = this.cursors.filter((cursor) => cursor.scanned !== undefined);
-    const total = this.scanned + sum(asked, (cursor) => (cursor.isDone ? 0 : cursor.remaining));
-    return total > 0 ? (this.scanned / total) * (asked.length / this.cursors.length) : 0;
+    const started = this.cursors.filter((cursor) => cursor.scanned !== undefined);
+    const total = this.scanned + sum(started, (cursor) => (cursor.isDone ? 0 : cursor.remaining));
+    return total > 0 ? (this.scanned / total) * (started.length / this.cursors.length) : 0;
   }
 }
 
@@ -346,16 +346,16 @@ function search(page, topic) {
   state.run();
 
   function status() {
-    const looked = `${bytes(state.scanned)} in ${plural(state.cursors.length, "partition")}`;
-    if (state.isRunning) return `Searching: ${Math.floor(100 * state.progress)}%, ${looked}`;
-    if (state.isComplete) return `Looked through ${looked} in ${duration(Math.max(100, state.milliseconds))}`;
-    return `Stopped at ${Math.floor(100 * state.progress)}%, after ${looked}`;
+    const scanned = `${bytes(state.scanned)} in ${plural(state.cursors.length, "partition")}`;
+    if (state.isRunning) return `Searching: ${Math.floor(100 * state.progress)}%, ${scanned}`;
+    if (state.isComplete) return `Scanned ${scanned} in ${duration(Math.max(100, state.milliseconds))}`;
+    return `Stopped at ${Math.floor(100 * state.progress)}%, after ${scanned}`;
   }
 
   return () => {
     const { request = {}, hits, isRunning, isComplete, error } = state;
     const { text, key, header, json, partition } = page.query;
-    // A search that could not begin has no progress, and no command line that would work.
+    // A search that failed to start has no progress and no valid CLI command.
     if (error && !isRunning && error.status !== 0 && state.cursors.every((cursor) => cursor.scanned === undefined)) {
       return problem(error);
     }
@@ -366,14 +366,14 @@ function search(page, topic) {
           "div.row",
           h("span.small.faint", status()),
           !isComplete &&
-            (isRunning ? button("Stop", () => state.stop(), "small") : button("Go on", () => state.run(), "small")),
+            (isRunning ? button("Stop", () => state.stop(), "small") : button("Continue", () => state.run(), "small")),
         ),
-        !isComplete && h("div.above", meter("Progress of the search", state.progress)),
+        !isComplete && h("div.above", meter("Search progress", state.progress)),
         error ? h("div.above", problem(error)) : failureNote(state.failures),
         hits.length > 0 && recordList(page, topic, hits.toSorted(byTime), opened),
         hits.length === 0 &&
           isComplete &&
-          empty("No record matches", "All conditions have to hold, and upper and lower case differ."),
+          empty("No matching records", "All conditions must match, and matching is case-sensitive."),
       ),
       commands(
         command("search", [topic], {

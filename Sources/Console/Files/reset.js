@@ -1,28 +1,28 @@
-// The dialog that changes where a consumer group goes on, after it has said what that replays or skips.
+// The dialog that resets a consumer group's offsets, with a preview of the records replayed or skipped.
 
 import { change, checkResults, command, inParallel } from "./api.js";
-import { askForChange } from "./dialogs.js";
+import { openChangeDialog } from "./dialogs.js";
 import { clock, count, number, parseTime, plural, portableTime, ranges, sum } from "./format.js";
 import { field, h, table } from "./view.js";
 
-const ways = [
-  ["time", "At a time"],
-  ["earliest", "With the oldest record"],
-  ["latest", "With what arrives from now on"],
-  ["shift", "Some records back or ahead"],
+const strategies = [
+  ["time", "Timestamp"],
+  ["earliest", "Earliest offset"],
+  ["latest", "Latest offset"],
+  ["shift", "Shift by a number of records"],
 ];
 
-/** Where the group would go on in one partition, and when the record there was written. */
-async function moveOf(page, state, { way, time, shift }) {
+/** Computes the new offset in one partition, and the timestamp of the record at that offset. */
+async function moveOf(page, state, { strategy, time, shift }) {
   const { topic, partition, error } = state;
-  if (error) throw new Error(`Partition ${partition} of ${topic} can't be asked now: ${error}`);
+  if (error) throw new Error(`Partition ${partition} of ${topic} is unavailable: ${error}`);
   const [start, end] = [number(state.logStartOffset), number(state.highWatermark)];
   const within = (offset) => Math.max(start, Math.min(end, number(offset)));
   const find = (position) => page.call("Broker/ListOffsets", { topic, partition, ...position });
   const from = within(state.committedOffset ?? start);
-  let to = way === "earliest" ? start : end;
-  if (way === "shift") to = within(from + shift);
-  if (way === "time") to = within((await find({ timestamp: time })).offset ?? end);
+  let to = strategy === "earliest" ? start : end;
+  if (strategy === "shift") to = within(from + shift);
+  if (strategy === "time") to = within((await find({ timestamp: time })).offset ?? end);
   const since = to < from ? number((await find({ atOffset: to })).timestamp) : undefined;
   return { topic, partition, from, to, since, committed: number(state.committedOffset) };
 }
@@ -34,39 +34,39 @@ function summaryOf(moves) {
   const parts = [
     replayed > 0 &&
       `Replays ${plural(replayed, "record")}${since < Infinity ? ` since ${clock(since, "minute")}` : ""}.`,
-    skipped > 0 && `Skips ${plural(skipped, "record")} that the group has not read.`,
+    skipped > 0 && `Skips ${plural(skipped, "record")} that the group has not consumed.`,
   ];
-  return parts.filter(Boolean).join(" ") || "Replays nothing, and skips nothing.";
+  return parts.filter(Boolean).join(" ") || "No records are replayed or skipped.";
 }
 
-/** `describe` tells how the group is now, so that the preview does not rest on what the page has shown. */
+/** `describe` loads the group's current state, so that the preview does not depend on stale page data. */
 export function resetOffsets(page, { name, partitions }, describe) {
   const topics = [...new Set(partitions.map(({ topic }) => topic))];
   const isChosen = (topic) => (state) => state.committedOffset !== undefined && (!topic || state.topic === topic);
-  askForChange(page, {
+  openChangeDialog(page, {
     title: `Reset the offsets of ${name}`,
     action: "Reset offsets",
     isDangerous: true,
-    fields: ({ way = "time" }) =>
+    fields: ({ strategy = "time" }) =>
       h(
         "div.fields",
-        field("Go on", "way", { options: ways }),
-        way === "time" && field("Time", "time", { value: "-1h", hint: "-1h, 14:02 or 2026-12-19 18:30" }),
-        way === "shift" &&
-          field("Records", "shift", { type: "number", value: -100, hint: "In each partition; negative goes back." }),
+        field("Reset to", "strategy", { options: strategies }),
+        strategy === "time" && field("Time", "time", { value: "-1h", hint: "-1h, 14:02 or 2026-12-19 18:30" }),
+        strategy === "shift" &&
+          field("Records", "shift", { type: "number", value: -100, hint: "Per partition. A negative value rewinds." }),
         topics.length > 1 &&
           field("Topic", "topic", { options: [["", "All topics"], ...topics.map((topic) => [topic])] }),
       ),
-    command: ({ way = "time", time = "-1h", shift = "-100", topic }) =>
+    command: ({ strategy = "time", time = "-1h", shift = "-100", topic }) =>
       command("group reset-offsets", [name], {
         topic: topic && `${topic}:${ranges(partitions.filter(isChosen(topic)).map((state) => state.partition))}`,
-        "to-earliest": way === "earliest",
-        "to-latest": way === "latest",
-        "to-time": way === "time" && portableTime(time),
-        "shift-by": way === "shift" && shift,
+        "to-earliest": strategy === "earliest",
+        "to-latest": strategy === "latest",
+        "to-time": strategy === "time" && portableTime(time),
+        "shift-by": strategy === "shift" && shift,
       }),
-    async preview({ way, time = "-1h", shift = "-100", topic }) {
-      const target = { way, time: way === "time" && parseTime(time), shift: Math.trunc(number(shift)) };
+    async preview({ strategy, time = "-1h", shift = "-100", topic }) {
+      const target = { strategy, time: strategy === "time" && parseTime(time), shift: Math.trunc(number(shift)) };
       const group = await describe();
       const moves = await inParallel(group.partitions.filter(isChosen(topic)), (state) => moveOf(page, state, target));
       const changed = moves.filter(({ committed, to }) => committed !== to);
@@ -78,7 +78,7 @@ export function resetOffsets(page, { name, partitions }, describe) {
           group.members.length > 0 &&
             h(
               "p",
-              `Offsets can be reset only while nobody reads. Stop the group's ${plural(group.members.length, "member")} first.`,
+              `Offsets can be reset only while the group is empty. Stop its ${plural(group.members.length, "member")} first.`,
             ),
           changed.length > 0 &&
             h(
@@ -98,7 +98,7 @@ export function resetOffsets(page, { name, partitions }, describe) {
       };
     },
     async perform(_, { moves }) {
-      // A consumer may have come, read and left while the dialog was open.
+      // A consumer may have joined, committed and left while the dialog was open.
       const { members, partitions: states } = await describe();
       const committed = new Map(states.map((state) => [`${state.topic}/${state.partition}`, state.committedOffset]));
       const hasMoved = moves.some(

@@ -1,7 +1,7 @@
-// One topic: its partitions, its configs and its readers, and the dialogs that alter and delete it.
+// The topic page: partitions, configs and consumer groups, and the alter and delete dialogs.
 
 import { change, command, describeTopic, inParallel } from "./api.js";
-import { askForChange } from "./dialogs.js";
+import { openChangeDialog } from "./dialogs.js";
 import { address, bytes, count, duration, largest, number, plural, rate, sum } from "./format.js";
 import { describeAllGroups } from "./groups.js";
 import { lagsOf, loadPartitions, measured, measures, parseConfigs, partitionStrip, topicState } from "./topics.js";
@@ -36,8 +36,8 @@ export function topicPage(page, name) {
       }),
       when(metadata, () => [
         figures(
-          ["Written", known(rate(topic.written)), "in the last minute"],
-          ["Read", known(rate(topic.read)), "in the last minute"],
+          ["Produced", known(rate(topic.written)), "in the last minute"],
+          ["Consumed", known(rate(topic.read)), "in the last minute"],
           ["Size", known(bytes(topic.size)), "of one replica"],
           ["Partitions", count(topic.partitions.length), `${plural(replicationFactor(topic), "replica")} each`],
         ),
@@ -47,8 +47,8 @@ export function topicPage(page, name) {
           card("Partitions", null, partitionTable(page, topic, known)),
           h(
             "div.stack",
-            card("Configs that differ", null, when(configs, configList)),
-            card("Read by", null, when(readers, readerTable)),
+            card("Config overrides", null, when(configs, configList)),
+            card("Consumer groups", null, when(readers, readerTable)),
           ),
         ),
       ]),
@@ -92,13 +92,13 @@ function partitionTable(page, topic, known) {
     table(
       [
         [
-          "No.",
+          "ID",
           ({ partition }) =>
-            h("a", { href: address(["records", topic.name], { partition }), title: "Its records" }, partition),
+            h("a", { href: address(["records", topic.name], { partition }), title: "View records" }, partition),
         ],
         ["Leader", ({ leader }) => leader ?? badge("bad", "none")],
         ["Replicas", replicas],
-        ["Written", ({ written }) => known(rate(written)), "number optional"],
+        ["Produced", ({ written }) => known(rate(written)), "number optional"],
         ["Size", ({ size }) => known(bytes(size)), "number"],
         ["Lag", ({ lag }) => duration(lag), "number"],
       ],
@@ -109,8 +109,8 @@ function partitionTable(page, topic, known) {
   ];
 }
 
-/** A config's value in words, where its name tells a unit. */
-function inWords(name, value) {
+/** Formats a config value for display, using the unit in its name. */
+function humanized(name, value) {
   if (!/\.(ms|bytes)$/.test(name) || !/^-?\d+$/.test(value)) return value || "empty";
   if (value < 0 || value > 2 ** 62) return "no limit";
   return name.endsWith(".ms") ? duration(value) : bytes(value);
@@ -121,12 +121,12 @@ function configList(entries) {
     h(
       "li",
       { key: name },
-      h("div.row", h("code", name), h("strong.end", { title: value }, inWords(name, value))),
+      h("div.row", h("code", name), h("strong.end", { title: value }, humanized(name, value))),
       h(
         "p.small.faint",
         documentation,
         source === "topic"
-          ? ` Otherwise ${inWords(name, defaultValue)}.`
+          ? ` Default: ${humanized(name, defaultValue)}.`
           : source !== "default" && ` Set for the ${source}.`,
       ),
     );
@@ -147,24 +147,24 @@ function readerTable(groups) {
   return table(
     [
       ["Group", ({ name }) => link(["groups", name], name), "name"],
-      ["Records behind", ({ partitions }) => count(sum(partitions, ({ lag }) => lag)), "number"],
-      ["Lag", ({ partitions }) => duration(largest(partitions, ({ lagMs }) => lagMs)), "number"],
+      ["Lag (records)", ({ partitions }) => count(sum(partitions, ({ lag }) => lag)), "number"],
+      ["Lag (time)", ({ partitions }) => duration(largest(partitions, ({ lagMs }) => lagMs)), "number"],
     ],
     groups,
     ({ name }) => name,
   );
 }
 
-/** What a change of a config may cost, if it may cost records. */
+/** Returns a warning if a config change can cause data loss. */
 function warningAbout(name, before, after) {
   const limit = (value) => (value < 0 ? Infinity : number(value));
   if (name.startsWith("retention.") && limit(after) < limit(before))
-    return "Records beyond this will be deleted for good.";
+    return "Records beyond this limit will be permanently deleted.";
   if (name === "cleanup.policy" && after.includes("compact") && !before.includes("compact")) {
-    return "Only the last record of each key will stay, and none without a key.";
+    return "Only the latest record of each key will be retained. Records without a key will be deleted.";
   }
   if (name === "cleanup.policy" && after.includes("delete") && !before.includes("delete")) {
-    return "Records will be deleted by their age, also the last one of a key.";
+    return "Records will be deleted by age, including the latest record of a key.";
   }
   return (
     name === "unclean.leader.election.enable" && after === "true" && "Acknowledged records may be lost in an election."
@@ -208,12 +208,12 @@ function alterTopic(page, topic, entries) {
     return h(
       "p",
       h("code", key),
-      ` goes from ${inWords(key, before)} to ${inWords(key, after)}. `,
+      ` changes from ${humanized(key, before)} to ${humanized(key, after)}. `,
       warning && h("strong", warning),
     );
   }
 
-  askForChange(page, {
+  openChangeDialog(page, {
     title: `Alter ${name}`,
     action: "Alter topic",
     isDangerous: true,
@@ -222,20 +222,20 @@ function alterTopic(page, topic, entries) {
         type: "number",
         min: length,
         value: length,
-        hint: "They can be added, and never taken away.",
+        hint: "The partition count can only be increased.",
       }),
       field("Configs", "configs", {
         rows: 5,
         value: initial,
         placeholder: "retention.ms=86400000",
-        hint: "One in each line. Delete a line to go back to the default.",
+        hint: "One per line. Delete a line to restore the default.",
       }),
     ],
     command(values) {
       try {
         const { partitions, set, removed } = differences(values);
         const config = set.map((pair) => pair.join("="));
-        // The command changes either configs or partitions, as the two are not one change.
+        // One command alters either configs or partitions, because the two changes are not atomic.
         return [
           (!partitions || config.length + removed.length > 0) &&
             command("topic alter", [name], { config, "delete-config": removed }),
@@ -250,7 +250,7 @@ function alterTopic(page, topic, entries) {
     async preview(values) {
       const plan = differences(values);
       if (!plan.partitions && plan.set.length + plan.removed.length === 0) {
-        return { isIncomplete: true, text: h("p", "Nothing is changed yet.") };
+        return { isIncomplete: true, text: h("p", "No changes yet.") };
       }
       await send(page.call, plan, true);
       return {
@@ -260,7 +260,7 @@ function alterTopic(page, topic, entries) {
             h(
               "p",
               `Adds ${plural(plan.partitions - length, "partition")}. `,
-              "The records of a key may go to another partition from now on.",
+              "Keys may map to different partitions afterwards.",
             ),
           plan.set.map(([key, value]) => sentence(key, value)),
           plan.removed.map((key) => sentence(key, entry(key).defaultValue ?? "")),
@@ -269,12 +269,12 @@ function alterTopic(page, topic, entries) {
     },
     async perform(_, plan) {
       await send(change, plan, false);
-      return `Altered the topic ${name}`;
+      return `Altered topic ${name}`;
     },
   });
 }
 
-/** How many offsets lie between the start and the end of all partitions; `undefined` if a partition does not say. */
+/** Sums the offset ranges of all partitions, or returns `undefined` if one is unavailable. */
 async function countRecords(page, { name, partitions }) {
   const offset = async (partition, position) =>
     number((await page.call("Broker/ListOffsets", { topic: name, partition, [position]: true })).offset);
@@ -290,7 +290,7 @@ async function countRecords(page, { name, partitions }) {
 
 function deleteTopic(page, topic, readers = []) {
   const records = countRecords(page, topic);
-  askForChange(page, {
+  openChangeDialog(page, {
     title: `Delete ${topic.name}`,
     action: "Delete topic",
     isDangerous: true,
@@ -308,16 +308,16 @@ function deleteTopic(page, topic, readers = []) {
             topic.size > 0 && ` (${bytes(topic.size)})`,
             ". This can't be undone.",
           ),
-          topic.written > 0 && h("p", `Producers write ${rate(topic.written)} to it.`),
-          readers.length > 0 && h("p", `It is read by ${readers.map((group) => group.name).join(", ")}.`),
+          topic.written > 0 && h("p", `Producers are writing ${rate(topic.written)} to it.`),
+          readers.length > 0 && h("p", `It is consumed by ${readers.map((group) => group.name).join(", ")}.`),
         ],
       };
     },
     async perform() {
-      // With the id, a topic that was made anew under this name meanwhile is left alone.
+      // The topic ID prevents deleting a topic that was recreated under this name in the meantime.
       await change("Admin/DeleteTopic", { name: topic.name, topicId: topic.topicId });
       page.go(["topics"]);
-      return `Deleted the topic ${topic.name}`;
+      return `Deleted topic ${topic.name}`;
     },
   });
 }

@@ -1,8 +1,8 @@
-// The list of topics, and what it shares with the page of one topic.
+// The topic list, and the helpers that it shares with the topic page.
 
 import { change, command } from "./api.js";
 import { strip } from "./charts.js";
-import { askForChange } from "./dialogs.js";
+import { openChangeDialog } from "./dialogs.js";
 import { byName, bytes, count, duration, largest, number, pairs, plural, rate, sum } from "./format.js";
 import { describeAllGroups } from "./groups.js";
 import {
@@ -22,14 +22,14 @@ import {
   when,
 } from "./view.js";
 
-/** What a strip can show of the partitions that `measured` returns. `least` keeps small values from looking large. */
+/** The metrics that a partition strip can show. `least` is the minimum scale, so that small values look small. */
 export const measures = {
   rate: { title: "Rate", tone: "accent", format: rate, least: 1000, of: (partition) => partition.written },
   size: { title: "Size", tone: "accent", format: bytes, least: 1000, of: (partition) => partition.size },
   lag: { title: "Lag", tone: "second", format: duration, least: 10000, of: (partition) => partition.lag },
 };
 
-function troubleOf({ leader, replicas = [], isr = [], addingReplicas = [] }) {
+function issueOf({ leader, replicas = [], isr = [], addingReplicas = [] }) {
   if (leader === undefined) return { tone: "bad", text: "no leader" };
   const lacks = replicas.some((replica) => !isr.includes(replica) && !addingReplicas.includes(replica));
   return lacks ? { tone: "warn", text: "under-replicated" } : undefined;
@@ -40,7 +40,7 @@ export async function loadPartitions(page, topics) {
   return new Map(partitions.map((load) => [`${load.topic}/${load.partition}`, load]));
 }
 
-/** For each partition, how long the group that is furthest behind has let a record wait. */
+/** Returns the maximum time lag of any group for each partition. */
 export function lagsOf(groups = []) {
   const lags = new Map();
   for (const { topic, partition, lagMs } of groups.flatMap((group) => group.partitions)) {
@@ -49,14 +49,14 @@ export function lagsOf(groups = []) {
   return lags;
 }
 
-/** A topic with the load and the lag of its partitions, and their sums. */
+/** Returns a topic with the load and lag of each partition, and the totals. */
 export function measured(topic, loads, lags) {
   const partitions = (topic.partitions ?? []).map((partition) => {
     const name = `${topic.name}/${partition.partition}`;
     const load = loads?.get(name) ?? {};
     return {
       ...partition,
-      trouble: troubleOf(partition),
+      issue: issueOf(partition),
       lag: lags.get(name) ?? 0,
       written: number(load.bytesIn),
       read: number(load.bytesOut),
@@ -68,7 +68,7 @@ export function measured(topic, loads, lags) {
 }
 
 export function partitionStrip(topic, measure, options) {
-  const cells = topic.partitions.map((partition) => ({ value: measure.of(partition), trouble: partition.trouble }));
+  const cells = topic.partitions.map((partition) => ({ value: measure.of(partition), issue: partition.issue }));
   return strip(`${measure.title} of the partitions of ${topic.name}`, cells, { ...measure, ...options });
 }
 
@@ -77,15 +77,15 @@ export function topicState({ partitions }) {
     ["bad", "without a leader"],
     ["warn", "under-replicated"],
   ]) {
-    const troubled = partitions.filter((partition) => partition.trouble?.tone === tone).length;
-    if (troubled > 0) return badge(tone, `${count(troubled)} ${text}`);
+    const affected = partitions.filter((partition) => partition.issue?.tone === tone).length;
+    if (affected > 0) return badge(tone, `${count(affected)} ${text}`);
   }
-  return partitions.some((partition) => partition.targetReplicas) && badge("accent", "moving");
+  return partitions.some((partition) => partition.targetReplicas) && badge("accent", "reassigning");
 }
 
 export function topicsPage(page) {
   const chosen = () => (Object.hasOwn(measures, page.query.show) ? page.query.show : "rate");
-  // The metadata of thousands of topics are large, and are asked for less often.
+  // The metadata of thousands of topics is large, so it is polled less often.
   const topics = page.poll(
     async () => {
       const { topics: all = [] } = await page.call("Broker/Metadata");
@@ -99,7 +99,7 @@ export function topicsPage(page) {
   );
   const lags = page.poll(async () => lagsOf(chosen() === "lag" ? await describeAllGroups(page) : []), 10000);
 
-  // Typing into the filter draws the page again, but does not add everything up again.
+  // Cached so that typing in the filter does not recompute the totals.
   let inputs = [],
     rows = [];
   function measuredTopics() {
@@ -111,12 +111,12 @@ export function topicsPage(page) {
     return rows;
   }
 
-  function sortable(title, name, cell, look) {
+  function sortable(title, name, cell, className) {
     const isSorted = (page.query.sort ?? "name") === name;
     const label = button([title, isSorted && name !== "name" && " ↓"], () =>
       page.setQuery({ sort: name, page: undefined }),
     );
-    return [label, cell, look, { "aria-sort": isSorted && (name === "name" ? "ascending" : "descending") }];
+    return [label, cell, className, { "aria-sort": isSorted && (name === "name" ? "ascending" : "descending") }];
   }
 
   function list() {
@@ -124,12 +124,12 @@ export function topicsPage(page) {
     if (listed.length === 0) {
       return empty(
         "No topics yet",
-        "Here are the topics that you may see, as soon as there are any.",
+        "Topics that you may describe appear here.",
         button("Create the first topic", () => createTopic(page), "primary"),
       );
     }
     const found = listed.filter((topic) => matchesFilter(page, topic.name));
-    if (found.length === 0) return empty("No topic has such a name", `None contains “${page.query.filter}”.`);
+    if (found.length === 0) return empty("No matching topics", `No topic name contains “${page.query.filter}”.`);
     const { sort } = page.query;
     if (["written", "read", "size"].includes(sort)) found.sort((a, b) => b[sort] - a[sort]);
     const { rows: shown, pager } = paged(page, found);
@@ -154,8 +154,8 @@ export function topicsPage(page) {
           ),
           ["Partitions", (topic) => count(topic.partitions.length), "number optional"],
           [`${measure.title} by partition`, (topic) => partitionStrip(topic, measure, { top, limit: 24 }), "wide"],
-          sortable("Written", "written", known(rate, "written"), "number"),
-          sortable("Read", "read", known(rate, "read"), "number optional"),
+          sortable("Produced", "written", known(rate, "written"), "number"),
+          sortable("Consumed", "read", known(rate, "read"), "number optional"),
           sortable("Size", "size", known(bytes, "size"), "number optional"),
         ],
         shown,
@@ -196,7 +196,7 @@ export function topicsPage(page) {
           ),
           h(
             "div.choice",
-            { role: "group", "aria-label": "What the strips show" },
+            { role: "group", "aria-label": "Partition metric" },
             Object.entries(measures).map(([name, { title }]) =>
               h(
                 "button",
@@ -212,22 +212,22 @@ export function topicsPage(page) {
       ),
       when(topics, list),
     ),
-    loads.error?.isDenied && h("p.small.faint", "Rates and sizes need the right to describe the cluster."),
+    loads.error?.isDenied && h("p.small.faint", "Rates and sizes require the describe permission on the cluster."),
     lags.error?.status > 0 && problem(lags.error),
     commands(command("topic list"), command("topic hot")),
   ];
 }
 
-/** The configs of a text with one "name=value" in each line. */
+/** Parses configs from one "name=value" pair per line. */
 export function parseConfigs(text) {
   const found = pairs(text);
   const wrong = found.find(([, value]) => value === undefined);
-  if (wrong) throw new Error(`“${wrong[0]}” has no value. Write name=value.`);
+  if (wrong) throw new Error(`“${wrong[0]}” has no value. Use name=value.`);
   return Object.fromEntries(found.map((pair) => pair.map((part) => part.trim())));
 }
 
 export function createTopic(page) {
-  askForChange(page, {
+  openChangeDialog(page, {
     title: "Create a topic",
     action: "Create topic",
     fields: () => [
@@ -238,15 +238,15 @@ export function createTopic(page) {
           type: "number",
           min: 1,
           value: 1,
-          hint: "So many members of a group can read at once.",
+          hint: "Limits the number of active consumers in a group.",
         }),
         field("Replication factor", "replicas", {
           type: "number",
           min: 1,
-          hint: "If empty, 3 or the number of brokers.",
+          hint: "Defaults to 3, or the number of brokers if lower.",
         }),
       ),
-      field("Configs", "configs", { rows: 2, placeholder: "retention.ms=86400000", hint: "One in each line." }),
+      field("Configs", "configs", { rows: 2, placeholder: "retention.ms=86400000", hint: "One per line." }),
     ],
     command: ({ name, partitions, replicas, configs }) =>
       command("topic create", [name?.trim() || "NAME"], {
@@ -255,7 +255,7 @@ export function createTopic(page) {
         config: pairs(configs).map((pair) => pair.map((part) => part?.trim()).join("=")),
       }),
     async preview(values) {
-      if (!values.name.trim()) return { isIncomplete: true, text: h("p", "Give the topic a name.") };
+      if (!values.name.trim()) return { isIncomplete: true, text: h("p", "Enter a topic name.") };
       const request = {
         name: values.name.trim(),
         partitions: number(values.partitions),
@@ -273,14 +273,14 @@ export function createTopic(page) {
           "Creates ",
           h("strong", request.name),
           ` with ${plural(partitions, "partition")}. `,
-          `Each record is kept on ${plural(replicationFactor, "broker")}.`,
+          `Each record is replicated to ${plural(replicationFactor, "broker")}.`,
         ),
       };
     },
     async perform(_, { request }) {
       await change("Admin/CreateTopic", request);
       page.go(["topics", request.name]);
-      return `Created the topic ${request.name}`;
+      return `Created topic ${request.name}`;
     },
   });
 }

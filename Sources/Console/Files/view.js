@@ -1,14 +1,14 @@
-// Describes elements, brings the document in line with such a description, and has the parts that pages share.
+// A minimal virtual DOM, and the components that pages share.
 //
-// Text only ever becomes a text node or the value of an attribute, so no record and no name can become markup.
+// Text only ever becomes a text node or an attribute value, so records and names can't inject markup.
 
 import { address, capitalized, count, visible } from "./format.js";
 
 /**
- * Describes an element: `h("a.button", { href }, "Open")`. The attributes may be left out.
+ * Creates a virtual element, such as `h("a.button", { href }, "Open")`. The attributes are optional.
  *
- * `key` tells an element from its siblings, `style` is an object, and `on…` are handlers. Children are descriptions,
- * texts, numbers and arrays of these; `false`, `null` and `undefined` show nothing.
+ * `key` identifies it among its siblings, `style` is an object, and `on…` are handlers. Children are elements,
+ * strings, numbers or arrays of these. `false`, `null` and `undefined` render nothing.
  */
 export function h(selector, ...children) {
   const [first] = children;
@@ -19,15 +19,15 @@ export function h(selector, ...children) {
   return { tag, key, attributes, children };
 }
 
-/** Makes the children of `parent` what `content` describes. Elements that stay keep focus, selection and input. */
+/** Updates the children of `parent` to match `content`. Reused elements keep their focus, selection and input. */
 export function render(parent, content) {
   const focused = document.activeElement;
   updateChildren(parent, [content]);
-  // An element loses the focus when it moves among its siblings.
+  // An element loses focus when it is reordered.
   if (focused?.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
-/** Names each child by its place in the nested arrays, so that one that comes or goes does not displace the others. */
+/** Keys each child by its path in the nested arrays, so that adding or removing one does not shift the others. */
 function flatten(children, path = "", flat = []) {
   children.forEach((child, index) => {
     if (Array.isArray(child)) flatten(child, `${path}${index}.`, flat);
@@ -39,17 +39,17 @@ function flatten(children, path = "", flat = []) {
 
 function updateChildren(parent, children) {
   const wanted = flatten(children);
-  const places = new Set(wanted.map(([place]) => place));
+  const renderKeys = new Set(wanted.map(([renderKey]) => renderKey));
   const kept = new Map();
   for (const node of [...parent.childNodes]) {
-    if (places.has(node.place) && !kept.has(node.place)) kept.set(node.place, node);
+    if (renderKeys.has(node.renderKey) && !kept.has(node.renderKey)) kept.set(node.renderKey, node);
     else node.remove();
   }
   let next = parent.firstChild;
-  for (const [place, child] of wanted) {
-    const node = kept.get(place) ?? create(parent, child);
-    kept.delete(place);
-    node.place = place;
+  for (const [renderKey, child] of wanted) {
+    const node = kept.get(renderKey) ?? create(parent, child);
+    kept.delete(renderKey);
+    node.renderKey = renderKey;
     if (child.tag) {
       updateAttributes(node, child.attributes);
       updateChildren(node, child.children);
@@ -81,15 +81,15 @@ function updateAttributes(element, attributes) {
   element.described = attributes;
 }
 
-// Parts
+// Components
 
 export const link = (path, ...content) => h("a", { href: address(path) }, content);
-export const button = (label, onclick, look) => h("button", { type: "button", class: look, onclick }, label);
+export const button = (label, onclick, className) => h("button", { type: "button", class: className, onclick }, label);
 export const badge = (tone, text) => h("span.badge", { class: tone }, text);
 export const note = (tone, ...content) => h("div.note", { class: tone }, content);
 export const faint = (...content) => h("span.faint", content);
 
-/** A command whose lines break between words, and not at the dashes of an option. */
+/** Renders a command that wraps between words, but not at the dashes of an option. */
 const code = (text) =>
   h(
     "code",
@@ -97,9 +97,9 @@ const code = (text) =>
   );
 
 /**
- * A sentence about the health of nodes, whose commands are between backticks.
+ * Renders a health message, formatting text between backticks as commands.
  *
- * Errors and changes are not drawn by this: they quote names and values, in which a stranger can put backticks.
+ * Do not use this for errors or change events: they contain untrusted names and values, which may include backticks.
  */
 export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? code(part) : part));
 
@@ -115,7 +115,7 @@ export function card(title, aside, ...content) {
   return h("section.card", { "aria-label": title }, h("header", h("h2", title), aside), content);
 }
 
-/** The large numbers at the top of a page, from `[label, value, remark]`. */
+/** Renders the headline numbers of a page from `[label, value, remark]` items. */
 export function figures(...items) {
   return h(
     "dl.figures",
@@ -138,10 +138,10 @@ export function empty(title, text, action) {
 export function problem(error) {
   const text = h("p", capitalized(error.message));
   if (!error.isDenied) return note(error.isMissing ? "plain" : "bad", text);
-  return note("plain", h("strong", "You have no right to this"), text);
+  return note("plain", h("strong", "Permission denied"), text);
 }
 
-/** Draws what `page.poll` has loaded, or else why it has not. An old value stays in sight while a failure may pass. */
+/** Renders a `page.poll` result or its error. The last value stays visible during a transient failure. */
 export function when({ value, error }, draw) {
   if (error && (value === undefined || error.isDenied || error.isMissing)) return problem(error);
   if (value === undefined) return h("p.waiting", "Loading…");
@@ -150,9 +150,9 @@ export function when({ value, error }, draw) {
 }
 
 /**
- * A table. A column is `[title, cell, classes]`, where `cell` draws it for one row.
+ * Renders a table. A column is `[title, cell, classes]`, where `cell` renders the value for one row.
  *
- * The class "optional" hides a column on phones. A fourth element has more attributes for the title.
+ * The class "optional" hides a column on phones. An optional fourth element has attributes for the header.
  */
 export function table(columns, rows, keyOf) {
   const shown = columns.filter(Boolean);
@@ -164,7 +164,7 @@ export function table(columns, rows, keyOf) {
         "thead",
         h(
           "tr",
-          shown.map(([title, , look, more]) => h("th", { scope: "col", class: look, ...more }, title)),
+          shown.map(([title, , className, more]) => h("th", { scope: "col", class: className, ...more }, title)),
         ),
       ),
       h(
@@ -173,7 +173,7 @@ export function table(columns, rows, keyOf) {
           h(
             "tr",
             { key: keyOf?.(row) },
-            shown.map(([, cell, look]) => h("td", { class: look }, cell(row))),
+            shown.map(([, cell, className]) => h("td", { class: className }, cell(row))),
           ),
         ),
       ),
@@ -181,12 +181,12 @@ export function table(columns, rows, keyOf) {
   );
 }
 
-/** The part of a long list that the address asks for, and the buttons that lead to the other parts. */
+/** Returns the page of a list that the URL selects, and the pagination controls. */
 export function paged(page, items, parameter = "page", size = 50) {
   const last = Math.max(1, Math.ceil(items.length / size));
   const current = Math.min(last, Math.max(1, parseInt(page.query[parameter]) || 1));
   const rows = items.slice((current - 1) * size, current * size);
-  const turn = (label, to) =>
+  const pageButton = (label, to) =>
     h(
       "button.small",
       {
@@ -202,13 +202,13 @@ export function paged(page, items, parameter = "page", size = 50) {
     h(
       "div.row.pager",
       h("span.small.faint", `${count(first)}–${count(first + rows.length - 1)} of ${count(items.length)}`),
-      turn("Previous", current - 1),
-      turn("Next", current + 1),
+      pageButton("Previous", current - 1),
+      pageButton("Next", current + 1),
     );
   return { rows, pager };
 }
 
-/** A box that narrows a list by the parameter `filter` of the address. */
+/** Renders a filter input bound to the URL parameter `filter`. */
 export function filterBox(page, label) {
   return h("input", {
     type: "search",
@@ -222,7 +222,7 @@ export function filterBox(page, label) {
 
 export const matchesFilter = (page, name) => name.toLowerCase().includes((page.query.filter ?? "").toLowerCase());
 
-/** A labelled control. `attributes.options` makes it a menu of `[value, label]`, and `attributes.rows` a text area. */
+/** Renders a labeled control: a select with `options` (`[value, label]`), a textarea with `rows`, or else an input. */
 export function field(label, name, { hint, options, value, ...attributes } = {}) {
   const id = attributes.id ?? `field-${name}`;
   const common = { id, name, autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes };
@@ -251,7 +251,7 @@ export const valuesOf = (form) => Object.fromEntries(new FormData(form));
 
 let noticeTimer;
 
-/** Tells for some seconds what has been done. */
+/** Shows a notification for a few seconds. */
 export function notify(text) {
   const notice = document.getElementById("notice");
   render(notice, text);
@@ -259,7 +259,7 @@ export function notify(text) {
   noticeTimer = setTimeout(() => render(notice, null), 6000);
 }
 
-export function copyButton(label, textOf, look = "small") {
+export function copyButton(label, textOf, className = "small") {
   return button(
     label,
     async ({ currentTarget }) => {
@@ -267,7 +267,7 @@ export function copyButton(label, textOf, look = "small") {
       try {
         await navigator.clipboard.writeText(text);
       } catch {
-        // Browsers offer the clipboard to pages without TLS only in this older way.
+        // Without TLS, only the legacy clipboard API is available.
         const area = Object.assign(document.createElement("textarea"), { value: text, className: "unseen" });
         currentTarget.after(area);
         area.select();
@@ -277,7 +277,7 @@ export function copyButton(label, textOf, look = "small") {
       }
       notify("Copied");
     },
-    look,
+    className,
   );
 }
 
@@ -288,12 +288,12 @@ export const commandLine = (line) =>
     copyButton("Copy", () => line, "small quiet"),
   );
 
-/** The end of every page. */
+/** Renders the equivalent CLI commands at the bottom of a page. */
 export function commands(...lines) {
   return h(
     "section.commands",
     { "aria-label": "Command line" },
-    h("h3", "The same from the command line"),
+    h("h3", "Equivalent CLI commands"),
     h("div", lines.filter(Boolean).map(commandLine)),
   );
 }
