@@ -1,5 +1,5 @@
-# Sourced by the scripts beside it: makes sure that what they need is installed.
-# Nothing is done, and nothing printed, when it is.
+# Sourced by the other scripts in this directory: installs their prerequisites.
+# Does nothing and prints nothing if they are already installed.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
@@ -20,7 +20,7 @@ libraries=(
     libcrypto:libssl-dev
 )
 
-# Installs the Debian packages that are missing: those to build, and those named as arguments.
+# Installs any missing build dependencies, and the Debian packages given as arguments.
 prepare() {
     local missing=() package library
     command -v git >/dev/null || missing+=(git)

@@ -3,10 +3,10 @@ kind: StatefulSet
 metadata: { name: broker }
 spec:
   replicas: 3
-  # The number in a pod's name is its node id.
+  # A pod's ordinal is its node ID.
   ordinals: { start: 1 }
   serviceName: nodes
-  # After an outage no node may have to wait until another one is ready. Updates still go one by one.
+  # After an outage, no pod may wait for another to be ready. Updates still roll one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -15,7 +15,7 @@ spec:
     metadata:
       labels: { app: millrace, role: broker }
     spec:
-      # A service called millrace-something would add MILLRACE_ variables, which nodes refuse.
+      # A service called millrace-something would add MILLRACE_ variables, which nodes reject.
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 900
@@ -72,7 +72,7 @@ spec:
             httpGet: { scheme: HTTPS, port: millrace, path: /healthz }
             timeoutSeconds: 5
             failureThreshold: 6
-            # A node that hangs does not answer the hook below either.
+            # A hung node would not respond to the preStop hook either.
             terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: { scheme: HTTPS, port: millrace, path: /readyz }

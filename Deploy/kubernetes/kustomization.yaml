@@ -1,4 +1,4 @@
-# ../kubernetes.md says what has to be there before this is applied.
+# See ../kubernetes.md for the prerequisites.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 # The namespace is also part of the nodes' names, in node.properties and in both StatefulSets.

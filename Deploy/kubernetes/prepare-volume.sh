@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs before a node starts, and ends when its volume may be used.
+# Runs before a node starts, and exits when its volume is ready.
 set -eu
 trap 'exit 1' TERM
 
@@ -12,7 +12,7 @@ if [ "$MILLRACE_PROCESS_ROLES" = broker ]; then
     exec millrace storage format --config /etc/millrace/node.properties --cluster-id "$CLUSTER_ID" --ignore-formatted
 fi
 
-# A controller can't tell a new cluster from a lost volume, so it never formats by itself.
+# A controller can't distinguish a new cluster from a lost volume, so it never formats automatically.
 until [ -e /var/lib/millrace/data/meta.properties ]; do
     echo "This controller waits until its volume is formatted; see Deploy/kubernetes.md."
     sleep 5

@@ -1,4 +1,4 @@
-# Gives each pod its name. Nodes have to find each other before they are ready, and while they wait to stop.
+# Gives each pod a DNS name. Nodes must resolve each other before they are ready and while they terminate.
 apiVersion: v1
 kind: Service
 metadata: { name: nodes }
@@ -8,7 +8,7 @@ spec:
   selector: { app: millrace }
   ports: [{ name: millrace, port: 9092, targetPort: millrace }]
 ---
-# Clients begin here, at any broker that is ready.
+# The bootstrap address for clients, which routes to any ready broker.
 apiVersion: v1
 kind: Service
 metadata: { name: bootstrap }

@@ -40,7 +40,7 @@ extension QuorumError: CustomStringConvertible {
     private static let replacement =
         "a controller refetches its metadata from the leader of the others, if "
         + "controller.quorum.bootstrap.servers lists them; if there are no others, restore a backup "
-        + "(see Deploy/lost-quorum.md)"
+        + "(see Deploy/disaster-recovery.md)"
 
     package var description: String {
         switch self {

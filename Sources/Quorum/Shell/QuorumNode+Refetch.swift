@@ -22,7 +22,7 @@ struct CorruptLog {
     var problem: String {
         "it does not vote until the other controllers have a leader (`millrace quorum status` shows which "
             + "of them to start), because \(error); if the others are no majority of intact controllers, see "
-            + "\"When only a minority is left\" in Deploy/lost-quorum.md"
+            + "\"Majority of controller disks lost\" in Deploy/disaster-recovery.md"
     }
 }
 

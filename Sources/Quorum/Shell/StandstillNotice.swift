@@ -33,7 +33,7 @@ struct StandstillNotice {
         func lastResort(_ subject: String) -> String {
             "Start the other controllers on their own disks. Only if those disks are lost for good, stop "
                 + "\(subject) and run `millrace storage accept-quorum` there; committed metadata may be "
-                + "lost then (see Deploy/lost-quorum.md)"
+                + "lost then (see Deploy/disaster-recovery.md)"
         }
         if raft.lostEnd != nil {
             return
