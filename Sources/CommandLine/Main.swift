@@ -91,17 +91,3 @@ enum Main {
         return code == .validationFailure ? 2 : code.rawValue
     }
 }
-
-/// A command's failure, as one line that says what to do next.
-struct CommandFailure: Error, CustomStringConvertible {
-    var description: String
-
-    init(_ description: String) {
-        self.description = description
-    }
-}
-
-/// Writes a line to standard error in one call, so that lines from different threads do not interleave.
-func printError(_ line: String) {
-    _ = writeAll(Array((line + "\n").utf8), to: STDERR_FILENO)
-}

@@ -28,5 +28,9 @@ import Testing
         }
         #expect(paths.count > 10)
         #expect(AdminDoor.methods.map(\.path).sorted() == paths.sorted())
+        for path in paths {
+            if case .clients = MethodAccess.of(path) { continue }
+            Issue.record("MethodAccess does not let clients call \(path)")
+        }
     }
 }

@@ -160,11 +160,6 @@ final class BrokerParts: @unchecked Sendable {
                 controller: { [control, quorum] in
                     (try? await control.submit { quorum.leader }.get()) ?? nil
                 }, standing: standing),
-            node: NodeService(
-                clusterID: clusterID, local: local, metadata: metadata, replicas: replicas,
-                load: load, measures: measures, checks: checks, lifecycle: lifecycle,
-                queues: coordinators.queueRegistry, authorizer: security.authorizer,
-                quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() }),
             partitions: markers.partitions,
             cluster: ClusterService(
                 metadata: metadata, forwarder: forwarder, authorizer: security.authorizer),
@@ -180,7 +175,15 @@ final class BrokerParts: @unchecked Sendable {
     /// One door for each protocol that clients may speak; all of them lead to the same services.
     func makeDoors() -> [any Door] {
         let services = makeServices()
+        let node = NodeService(
+            clusterID: properties.clusterID, local: configuration.nodeID, metadata: metadata,
+            replicas: replicas, load: load, measures: measures, checks: checks,
+            lifecycle: lifecycle, queues: coordinators.queueRegistry,
+            authorizer: security.authorizer,
+            quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() })
         var router = Router(services, peers: peers)
+        node.register(in: &router)
+        node.register(in: &router)
         AdminDoor.forward(services.cluster, by: forwarder, in: &router)
         MonitoringPages.register(
             makeMonitor(services), authorizer: security.authorizer, in: &router
@@ -194,7 +197,7 @@ final class BrokerParts: @unchecked Sendable {
             local: configuration.nodeID, metadata: metadata, peers: peers, forwarder: forwarder)
         AccessDoor.register(security, cluster: services.cluster, spread: spread, in: &router)
         HealthDoor(
-            node: services.node, peers: peers, forwarder: forwarder,
+            node: node, peers: peers, forwarder: forwarder,
             maxSilence: configuration.quorumFetchTimeout
         ).register(in: &router)
         if configuration.servesConsole { ConsolePages.register(in: &router) }

@@ -165,3 +165,12 @@ extension Replica {
         }
     }
 }
+
+/// How a transaction has ended, for one of its participants.
+struct Marker: Sendable {
+    var participant: Participant
+    var decision: Decision
+    /// Of the transaction.
+    var number: Int64
+    var coordinatorEpoch: Int32
+}

@@ -111,19 +111,3 @@ extension AlterPartitionRequest.Change {
             })
     }
 }
-
-extension ISRProposalOutcome {
-    /// What a controller's refusal means.
-    ///
-    /// - Parameter error: `nil` for one that this release does not know.
-    init(refusal error: ErrorCode?) {
-        self =
-            switch error {
-            case .invalidUpdateVersion, .fencedLeaderEpoch, .notLeaderOrFollower, .unknownTopicID,
-                .unknownTopicOrPartition:
-                .outdated
-            case .ineligibleReplica, .invalidRequest: .refused
-            default: .unknown
-            }
-    }
-}

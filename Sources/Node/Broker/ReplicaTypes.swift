@@ -105,3 +105,13 @@ struct OpenedLog: Sendable {
     let log: Log
     let disk: ReplicaDisk
 }
+
+/// Where records have to be before a producer is answered: `acks` in Kafka.
+enum Acknowledgement: Sendable, Hashable {
+    /// Nowhere: they are handed to the leader's log (0).
+    case none
+    /// In the leader's log, as durable as the topic's flush policy asks (1).
+    case leader
+    /// In the logs of all in-sync replicas (-1).
+    case all
+}

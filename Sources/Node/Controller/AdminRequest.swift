@@ -1,4 +1,5 @@
 internal import Access
+internal import Controller
 internal import Essentials
 internal import Protocol
 internal import SwiftProtobuf
@@ -88,3 +89,8 @@ extension WireTransferLeadershipRequest: AlteringCluster {}
 extension WireUnregisterBrokerRequest: AlteringCluster {}
 extension WireUpdateFeaturesRequest: AlteringCluster {}
 extension WireValidateVoterChangeRequest: AlteringCluster {}
+
+/// Refuses a name that is longer than any topic's, for methods whose results repeat it for each partition (X4).
+func checkLength(ofTopicName name: String) throws(Failure) {
+    if name.utf8.count > 249 { try ControllerState.checkName(name) }
+}

@@ -17,10 +17,6 @@ protocol BrokerConnection {
     func whenConnectionEnds(_ body: @escaping @Sendable () -> Void)
 }
 
-/// Asks a port whether anything listens there, and tells whether it is certain that nothing does.
-typealias PortProbe =
-    (_ address: Endpoint, _ completion: @escaping @Sendable (_ isClosed: Bool) -> Void) -> Void
-
 /// Notices that a broker's process is gone, by the connection over which it spoke.
 ///
 /// When that connection ends, the broker's own port is asked. "Connection refused" means that

@@ -264,11 +264,3 @@ final class CoordinatorCalls<Answer: Sendable> {
         for (_, call) in waiting { call.fail(error) }
     }
 }
-
-extension Caller {
-    /// This broker, when a part of it calls a service.
-    static func node(_ part: AnyObject) -> Caller {
-        Caller(address: "this broker", listener: "", connection: ObjectIdentifier(part))
-            .known(as: .node, by: .node)
-    }
-}

@@ -89,3 +89,14 @@ extension WireDescribeLoadResponse {
         balancing = load.balancing
     }
 }
+
+/// The load of a cluster as its active controller knows it.
+struct LoadDescription: Sendable {
+    var brokers: [BrokerLoad]
+    /// The busiest first.
+    var partitions: [BusyPartition]
+    /// What is done about the balance, in a sentence.
+    var balancing: String
+    /// When all this was so.
+    var time: MonotonicTime
+}

@@ -43,7 +43,15 @@ enum MethodAccess: Sendable {
             "DescribeLogDirs", "AlterReplicaLogDirs", "UseStrayLog", "DeleteStrayLogs")
         add("Access", .requests, "ExplainAccess", "DescribeUsage", "DescribeDenials")
         // Each of these takes an `AdminRequest`, which cannot be declared without its permissions.
-        for method in AdminDoor.methods { all[method.path] = .clients(.requests) }
+        add(
+            "Admin", .requests, "CreateTopic", "CreatePartitions", "DeleteTopic", "RestoreTopic",
+            "AlterPartitionReassignments", "ElectLeaders", "AlterConfigs", "DescribeConfigs",
+            "DescribeCluster", "UnregisterBroker", "DescribeFeatures", "UpdateFeatures",
+            "DescribeLoad", "PlanDrain", "DescribeChanges")
+        add(
+            "Quorum", .requests, "DescribeQuorum", "AddVoter", "RemoveVoter", "ValidateVoterChange",
+            "TransferLeadership", "ShowMetadata", "DumpMetadata")
+        add("Access", .requests, "AlterAccess", "DescribeAccess")
         return all
     }()
 }

@@ -4,6 +4,10 @@ internal import Logging
 internal import NIOCore
 internal import RPC
 
+/// Asks a port whether anything listens there, and tells whether it is certain that nothing does.
+typealias PortProbe =
+    (_ address: Endpoint, _ completion: @escaping @Sendable (_ isClosed: Bool) -> Void) -> Void
+
 extension RPCClient {
     /// Asks whoever listens at a port for its health, to learn whether anybody does.
     ///

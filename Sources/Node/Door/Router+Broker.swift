@@ -8,7 +8,6 @@ extension Router {
     init(_ services: Services, peers: BrokerPeers) {
         self.init()
         MetadataDoor.register(services.metadata, in: &self)
-        NodeDoor.register(services.node, in: &self)
         ProduceDoor(partitions: services.partitions).register(in: &self)
         FetchDoor(partitions: services.partitions).register(in: &self)
         ListOffsetsDoor.register(services.partitions, in: &self)

@@ -2,7 +2,9 @@ internal import Controller
 internal import Essentials
 internal import Metadata
 internal import NIOCore
+internal import Protocol
 internal import Quorum
+internal import RPC
 internal import Storage
 
 /// What this broker knows itself, whether or not a controller leads.
@@ -19,6 +21,14 @@ struct NodeService: Sendable {
     let authorizer: Authorizer
     /// The quorum as this broker sees it.
     let quorum: @Sendable () async throws -> QuorumView
+
+    /// Registers `millrace.v1.Admin/DescribeNode`.
+    func register(in router: inout Router) {
+        router.unary(MethodPath.describeNode) {
+            (_: WireDescribeNodeRequest, context) -> WireDescribeNodeResponse in
+            WireDescribeNodeResponse(try await describe(for: context.caller), role: "broker")
+        }
+    }
 
     func describe(for caller: Caller) async throws -> NodeDescription {
         try authorizer.require(.describeCluster, of: caller)
@@ -73,24 +83,4 @@ struct NodeService: Sendable {
     private var notes: [HealthFinding] {
         replicas.environment.lostRecords.notes.map { HealthFinding($0, isNote: true) }
     }
-}
-
-/// A node as it knows itself.
-struct NodeDescription: Sendable {
-    var clusterID: String
-    var id: NodeID
-    var quorum: QuorumView
-    /// The metadata that it acts on.
-    var image: MetadataImage
-    var problems: [HealthFinding]
-    var disks: [DiskDescription] = []
-}
-
-/// A log directory, and the room of its file system.
-struct DiskDescription: Sendable {
-    var path: String
-    /// Why it can't be used.
-    var error: String?
-    var room: DiskRoom?
-    var timeUntilFull: Duration?
 }

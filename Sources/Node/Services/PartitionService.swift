@@ -220,26 +220,6 @@ extension MetadataImage {
     }
 }
 
-/// The answers to the parts of one call, until all are there; on the caller's event loop only.
-final class Gathering<Answer: Sendable> {
-    private let call: ServiceCall<[Result<Answer, Failure>]>
-    private var answers: [Result<Answer, Failure>?]
-    private var missing: Int
-
-    init(count: Int, for call: ServiceCall<[Result<Answer, Failure>]>) {
-        self.call = call
-        answers = Array(repeating: nil, count: count)
-        missing = count
-        if count == 0 { call.succeed([]) }
-    }
-
-    func take(_ answer: Result<Answer, Failure>, at index: Int) {
-        answers[index] = answer
-        missing -= 1
-        if missing == 0 { call.succeed(answers.compactMap(\.self)) }
-    }
-}
-
 extension RandomAccessCollection where Index == Int {
     /// The element at an index that came from outside; `nil` when there is none.
     subscript(checked index: Int32) -> Element? {

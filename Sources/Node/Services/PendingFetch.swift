@@ -6,7 +6,7 @@ internal import NIOCore
 /// It also ends when its reader has to hear that no controller confirms this broker any more, so that a reader may
 /// wait for long without being misled. For the same reason a follower lets nobody wait when it may not hear of what
 /// comes next. Lives on its replica's event loop once started.
-final class PendingFetch: @unchecked Sendable {
+final class PendingFetch: WaitingFetch, @unchecked Sendable {
     // Sendable: but for `init`, used on the replica's event loop only.
 
     private let replica: Replica

@@ -150,3 +150,21 @@ extension ServiceCall {
         parts.performParts(count: sources.count) { index, part in ask(sources[index], part) }
     }
 }
+
+extension ServiceCall {
+    /// A call of a part of this broker, which may be passed on.
+    convenience init(
+        node part: AnyObject, on eventLoop: any EventLoop,
+        _ completion: @escaping (Result<Answer, Failure>) -> Void
+    ) {
+        self.init(from: .node(part), on: eventLoop, mayBePassedOn: true, completion: completion)
+    }
+}
+
+extension Caller {
+    /// This broker, when a part of it calls a service.
+    static func node(_ part: AnyObject) -> Caller {
+        Caller(address: "this broker", listener: "", connection: ObjectIdentifier(part))
+            .known(as: .node, by: .node)
+    }
+}

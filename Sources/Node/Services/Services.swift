@@ -1,7 +1,6 @@
 /// Everything that a broker does for those who connect to it; each door gets all of it.
 struct Services: Sendable {
     var metadata: MetadataService
-    var node: NodeService
     var partitions: PartitionService
     var cluster: ClusterService
     var logDirs: LogDirsService

@@ -202,16 +202,6 @@ final class TransactionService: Sendable {
     }
 }
 
-extension ServiceCall {
-    /// A call of a part of this broker, which may be passed on.
-    convenience init(
-        node part: AnyObject, on eventLoop: any EventLoop,
-        _ completion: @escaping (Result<Answer, Failure>) -> Void
-    ) {
-        self.init(from: .node(part), on: eventLoop, mayBePassedOn: true, completion: completion)
-    }
-}
-
 extension Failure {
     /// What a transaction's coordinator has said, for a client that has called a group's.
     fileprivate var ofOtherCoordinator: Failure {

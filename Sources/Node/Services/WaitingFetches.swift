@@ -1,12 +1,21 @@
 import Essentials
 
+/// A fetch request that waits for records.
+protocol WaitingFetch: AnyObject {
+    var deadline: MonotonicTime { get }
+    /// Returns whether the fetch must not wait any longer.
+    func isOver(now: MonotonicTime) -> Bool
+    /// Completes the fetch with the records that are available.
+    func expire()
+}
+
 /// The fetches of one event loop that wait for records: ends those whose time is up, and those whose readers have to
 /// hear that this broker may not lead any more.
 ///
 /// There may be tens of thousands, most of them for as long as nobody writes. They share the loop's tick, since a loop
 /// searches all its timers for one that is cancelled.
 final class WaitingFetches {
-    private var fetches: [ObjectIdentifier: PendingFetch] = [:]
+    private var fetches: [ObjectIdentifier: any WaitingFetch] = [:]
     /// No fetch has to be looked at before.
     private var nextLook = MonotonicTime.zero
 
@@ -15,12 +24,12 @@ final class WaitingFetches {
 
     var count: Int { fetches.count }
 
-    func add(_ fetch: PendingFetch) {
+    func add(_ fetch: some WaitingFetch) {
         fetches[ObjectIdentifier(fetch)] = fetch
         nextLook = min(nextLook, fetch.deadline)
     }
 
-    func remove(_ fetch: PendingFetch) { fetches[ObjectIdentifier(fetch)] = nil }
+    func remove(_ fetch: some WaitingFetch) { fetches[ObjectIdentifier(fetch)] = nil }
 
     func look(now: MonotonicTime) {
         guard now >= nextLook, !fetches.isEmpty else { return }

@@ -4,15 +4,6 @@ import HashTreeCollections
 import Metadata
 import Transactions
 
-/// How a transaction has ended, for one of its participants.
-struct Marker: Sendable {
-    var participant: Participant
-    var decision: Decision
-    /// Of the transaction.
-    var number: Int64
-    var coordinatorEpoch: Int32
-}
-
 /// Asks other brokers what concerns transactions.
 protocol TransactionPeers: Sendable {
     /// Answers with the number of the open transaction.

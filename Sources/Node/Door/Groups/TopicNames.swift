@@ -104,8 +104,3 @@ extension WireAssignmentTask {
         }
     }
 }
-
-/// Refuses a name that is longer than any topic's, for methods whose results repeat it for each partition (X4).
-func checkLength(ofTopicName name: String) throws(Failure) {
-    if name.utf8.count > 249 { try ControllerState.checkName(name) }
-}

@@ -1,18 +1,28 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
-internal import Protocol
-internal import Quorum
-internal import RPC
+import Controller
+import Essentials
+import Metadata
+import Protocol
+import Quorum
+import Storage
 
-/// `millrace.v1.Admin/DescribeNode`, which every node answers for itself; here that of a broker.
-enum NodeDoor {
-    static func register(_ node: NodeService, in router: inout Router) {
-        router.unary(MethodPath.describeNode) {
-            (_: WireDescribeNodeRequest, context) -> WireDescribeNodeResponse in
-            WireDescribeNodeResponse(try await node.describe(for: context.caller), role: "broker")
-        }
-    }
+/// A node as it knows itself.
+struct NodeDescription: Sendable {
+    var clusterID: String
+    var id: NodeID
+    var quorum: QuorumView
+    /// The metadata that it acts on.
+    var image: MetadataImage
+    var problems: [HealthFinding]
+    var disks: [DiskDescription] = []
+}
+
+/// A log directory, and the room of its file system.
+struct DiskDescription: Sendable {
+    var path: String
+    /// Why it can't be used.
+    var error: String?
+    var room: DiskRoom?
+    var timeUntilFull: Duration?
 }
 
 extension WireDescribeNodeResponse {
