@@ -21,6 +21,9 @@ package final class WorkerPool: @unchecked Sendable {
         threadCount = max(1, threads)
     }
 
+    /// Starts the threads now, so that a limit on the number of threads stops the node at startup and not hours later.
+    package func start() { run {} }
+
     /// Runs `body` on one of the threads, unless the pool is stopped first.
     package func run(_ body: @escaping @Sendable () -> Void) {
         submit { isStopping in if !isStopping { body() } }

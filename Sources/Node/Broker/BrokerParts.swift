@@ -183,7 +183,6 @@ final class BrokerParts: @unchecked Sendable {
             quorum: { [control, quorum] in try await control.submit { quorum.view() }.get() })
         var router = Router(services, peers: peers)
         node.register(in: &router)
-        node.register(in: &router)
         AdminDoor.forward(services.cluster, by: forwarder, in: &router)
         MonitoringPages.register(
             makeMonitor(services), authorizer: security.authorizer, in: &router

@@ -21,5 +21,7 @@ struct BrokerPools: Sendable {
         storage = WorkerPool(name: "storage", threads: options.storageThreads)
         cleaner = WorkerPool(name: "log-cleaner", threads: options.cleaner.threads)
         records = RecordWorkers(memory: options.memory)
+        storage.start()
+        cleaner.start()
     }
 }

@@ -20,7 +20,7 @@ extension Replica {
         guard log.latestEpoch <= assignment.leaderEpoch else {
             // A checkpointed epoch is reliable; one that is only in a batch header may be bit rot.
             // The manager sets its flag before it creates any replica, so this loop may read it.
-            if log.unconfirmedEpoch == log.latestEpoch, manager?.mayMetadataBeOlder == false {
+            if log.unconfirmedEpoch == log.latestEpoch, manager?.mayMetadataBeOlder != true {
                 return repair.foundUnknownEpoch(after: assignment.leaderEpoch)
             }
             return waitForLaterEpoch(than: log, assignment, previousRole: role)

@@ -344,8 +344,9 @@ final class ActiveController: QuorumListener, @unchecked Sendable {
 
     /// Stops this controller if the cluster is at a metadata level below the supported ones.
     ///
-    /// Call it only when the committed log is applied: the log of an upgraded cluster may begin at a lower level.
-    func checkMetadataLevel() {
+    /// Only a new leader may check this: it has applied the whole committed log. A follower's image may still be from before
+    /// the level was raised, and its own high watermark does not show that.
+    private func checkMetadataLevel() {
         let (level, lowest) = (committed.featureLevel, MetadataFeatures.supported.lowerBound)
         guard !hasFailed, level > 0, level < lowest else { return }
         let error = Failure(

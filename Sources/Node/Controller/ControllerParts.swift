@@ -135,12 +135,11 @@ final class ControllerParts: @unchecked Sendable {
         return router
     }
 
-    /// Checks the metadata level and applies the newest users and ACLs, once this controller has caught up with a leader.
+    /// Applies the newest users and ACLs, once this controller has caught up with a leader.
     private func followAccess() {
         let image = controller.committed
         guard quorum.leader != nil, image.featureLevel > 0, image.nextOffset >= quorum.highWatermark
         else { return }
-        controller.checkMetadataLevel()
         security.authorizer.follow(image.access)
     }
 

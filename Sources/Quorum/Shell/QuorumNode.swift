@@ -115,6 +115,8 @@ package final class QuorumNode: @unchecked Sendable {
     package func start() throws {
         eventLoop.preconditionInEventLoop()
         guard case .created = phase else { return }
+        threads.writer.start()
+        threads.snapshots.start()
         peers.onDisconnect = { [weak self] peer in self?.handle(.connectionLost(to: peer)) }
         do throws(QuorumError) {
             if options.isController { directory = try lockDirectory() }
