@@ -1,15 +1,14 @@
 package import Essentials
 
-/// What a process knew of a log when its directory failed; decides what is kept when the log is opened again.
+/// The state of a log when its directory failed, which decides what is kept when the log is reopened.
 ///
-/// After a failed sync the kernel may keep pages in its cache that it will never write. Reading them back, or
-/// a later sync that succeeds, proves nothing about the disk. S16 therefore allows two kinds of records to stay:
+/// After a failed sync the kernel may cache pages that it will never write, so neither a read nor a later successful
+/// sync proves anything about the disk. S16 therefore keeps only:
 ///
-/// - Records below `durableEnd`. A sync covered them and succeeded before the failure. Under
-///   `flush.policy=commit` a replica has confirmed no others, to its leader or to a producer, so the rest is
-///   truncated and fetched again, and the replica still has every record that was committed with its help.
-/// - With `keepsUnsynced`, the records above it, because the other policies commit them without a sync. They are
-///   written again and synced before recovery checks them. The disk then has what the checksums were compared with.
+/// - Records below `durableEnd`, which were synced before the failure. Under `flush.policy=commit` the replica has
+///   acknowledged no others, so it can truncate and refetch the rest without losing a committed record.
+/// - With `keepsUnsynced`, the records above it, because the other policies commit without a sync. They are rewritten
+///   and synced before recovery checks them, so that the checksums describe what is on disk.
 package struct AbandonedLog: Sendable {
     /// Everything below was durable before the failure.
     package let durableEnd: Offset
@@ -19,13 +18,13 @@ package struct AbandonedLog: Sendable {
     /// The bytes of each segment that no successful sync has covered.
     fileprivate let unsynced: [(segment: SegmentName, bytes: Range<Int>)]
 
-    /// Writes the unsynced bytes that are to be kept again, in place, and syncs them.
+    /// Rewrites the unsynced bytes that are kept, in place, and syncs them.
     func rewriteKeptRecords(in directory: String, _ fileSystem: any FileSystem) throws(LogError) {
         guard keepsUnsynced else { return }
         try io { () throws(FileError) in
             for (segment, bytes) in unsynced {
                 let path = "\(directory)/\(segment.log)"
-                // Recovery judges a segment that is missing or shorter.
+                // Recovery deals with a missing or short segment.
                 guard try fileSystem.size(of: path) != nil else { continue }
                 let file = try fileSystem.open(path, .readWrite)
                 for start in stride(from: bytes.lowerBound, to: bytes.upperBound, by: 1 << 20) {
@@ -46,7 +45,7 @@ extension Log {
     /// - Returns: what `RecoveryOptions` needs to open the log again.
     package func abandon(keepsUnsynced: Bool) -> AbandonedLog {
         defer { refusal = .closed }
-        // A damaged log may end before its files do, and only its repair may truncate it.
+        // A corrupt log may end before its files do, and only its repair may truncate it.
         let isDamaged = if case .damaged? = refusal { true } else { false }
         return AbandonedLog(
             durableEnd: durableOffset, requiredEnd: keepsUnsynced ? logEndOffset : durableOffset,

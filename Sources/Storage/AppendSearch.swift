@@ -1,6 +1,6 @@
 import Essentials
 
-/// Loads what an append needs of the segment that is written: after a start none of that is in memory.
+/// Loads the file and index of the active segment, which the first append after a start needs.
 struct AppendSearch: LogSearch {
     let segmentsAtOnce = 1
 
@@ -19,10 +19,10 @@ struct AppendSearch: LogSearch {
 }
 
 extension Log {
-    /// Whether appending reads nothing from the disk.
+    /// Whether an append needs no disk read.
     package var isAppendable: Bool { refusal != nil || active.isAppendable }
 
-    /// Reads what makes the log appendable, like `readCached` what is read.
+    /// Loads what an append needs, or returns a `ColdRead` that does.
     package func prepareAppend() throws(LogError) -> LogRead<Bool> {
         if refusal == .closed { throw .closed }
         return try look(for: AppendSearch(), from: segments.count - 1)

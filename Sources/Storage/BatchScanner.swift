@@ -2,35 +2,33 @@ import Essentials
 import Glibc
 import Records
 
-/// Walks over a segment's batches from its file, reading ahead in pieces.
+/// Iterates over the batches of a segment file, with read-ahead.
 struct BatchScanner {
     enum Step {
         case batch(RecordBatchHeader, position: Int)
-        /// `position` is the end of the last batch, and of what was to be read.
+        /// The scanned range ends after the last batch, at `position`.
         case end(position: Int)
-        /// What starts at `position` is no whole, valid batch.
+        /// The bytes at `position` are not a complete, valid batch.
         case flaw(RecordError, position: Int)
     }
 
     private let file: any File
-    /// Where the bytes to look at end.
     private let end: Int
-    /// Whether all bytes are read and their checksums compared, or only the headers.
+    /// Whether checksums are verified; otherwise only headers are read.
     private let checksCRC: Bool
-    /// The checksums of batches that end below this offset are not compared.
+    /// Checksums of batches that end below this offset are not verified.
     ///
-    /// A batch that ends exactly there is checked, so that a corrupt length is always found below the offset.
+    /// A batch that ends exactly there is verified, so that a corrupt length is always found below the offset.
     var checksCRCFrom = Offset(0)
     /// Whether to wait for the disk, or to fail with `FileError.wouldWait`.
     private var waits: Bool
-    /// What each batch has to be like; `nil` for tools, which read any file.
+    /// Validates offsets and epochs; `nil` for tools, which read any file.
     private var sequence: BatchSequence?
     private var position: Int
     private var window: [UInt8]
     private var windowStart = 0
     private var windowCount = 0
 
-    /// - Parameter place: where the first batch is.
     init(
         _ file: any File, from place: BatchPlace, to end: Int, epochs: EpochCache? = nil,
         checksCRC: Bool, window: Int, waits: Bool = true
@@ -40,7 +38,7 @@ struct BatchScanner {
         sequence = BatchSequence(at: place, epochs: epochs)
     }
 
-    /// Takes every batch that is whole, whatever its offsets and its epoch.
+    /// Accepts every complete batch, regardless of its offsets and epoch.
     init(_ file: any File, from position: Int, to end: Int, checksCRC: Bool, window: Int) {
         waits = true
         self.file = file
@@ -51,9 +49,9 @@ struct BatchScanner {
         self.window = [UInt8](repeating: 0, count: size)
     }
 
-    /// Goes on to the next batch.
+    /// Advances to the next batch.
     ///
-    /// - Throws: when the file can't be read, which says nothing about what is in it.
+    /// - Throws: if the read fails, which does not imply corruption.
     mutating func next() throws(FileError) -> Step {
         guard position < end else { return .end(position: position) }
         try fill(from: position, atLeast: RecordBatchHeader.size)
@@ -87,7 +85,7 @@ struct BatchScanner {
         return .batch(header, position: position)
     }
 
-    /// Like `next`, but tries once more after EIO, for callers that take a log out of use if the disk does not answer.
+    /// Like `next`, but retries once after EIO, for callers that take a log out of service on a failed read.
     mutating func nextTryingTwice() throws(FileError) -> Step {
         do throws(FileError) {
             return try next()
@@ -111,8 +109,9 @@ struct BatchScanner {
         }.get()
     }
 
-    /// The checksum of the batch at `position`, taken in pieces, so that a wrong length in a header costs
-    /// no memory; `nil` when the file ends early.
+    /// Returns the checksum of the batch at `position`, or `nil` if the file ends early.
+    ///
+    /// Reads in chunks, so that a corrupt length costs no memory.
     private mutating func checksum(of header: RecordBatchHeader) throws(FileError) -> UInt32? {
         let checksummedFrom = 21
         var at = position + checksummedFrom
@@ -132,7 +131,7 @@ struct BatchScanner {
         return crc
     }
 
-    /// Sees to it that the window holds `count` bytes from `start` on, if the file has them.
+    /// Fills the window with `count` bytes from `start`, if the file has them.
     private mutating func fill(from start: Int, atLeast count: Int) throws(FileError) {
         if start >= windowStart, start + count <= windowStart + windowCount { return }
         let wanted = min(window.count, end - start)

@@ -2,22 +2,21 @@ package import Essentials
 package import NIOCore
 import Records
 
-/// Looks for whole batches, from the one with the record at `offset` on.
+/// Reads whole batches, starting with the one that contains `offset`.
 struct BatchSearch: LogSearch {
     let offset: Offset
-    /// Batches that end above are left out.
+    /// Batches that end above this offset are excluded.
     let end: Offset
-    /// Where the log ends, or ended when this began.
+    /// The log end offset when the search started.
     let logEnd: Offset
     let epochs: EpochCache
     let maxBytes: Int
-    /// The bytes between two entries of the index.
+    /// The index interval in bytes.
     let interval: Int
-    /// Whether the disk is asked for what follows; whoever reads on at once leaves that to the system.
+    /// Whether to prefetch the following bytes; a caller that continues at once leaves that to the kernel.
     var prefetches = true
 
-    /// So many bytes behind what was read are fetched from the disk ahead of time, since most readers go on
-    /// there.
+    /// How much is prefetched after a read, since most readers are sequential.
     private static let prefetchedBytes = 4 << 20
 
     let segmentsAtOnce = 1
@@ -53,7 +52,7 @@ struct BatchSearch: LogSearch {
         var position = start.position
         var sequence = BatchSequence(at: start, epochs: epochs)
         var wanted = max(0, min(maxBytes, 1 << 30))
-        // What lies between the index entry and the batch comes on top.
+        // Include the bytes between the index entry and the batch.
         if start.known != .baseOffset(offset) { wanted += interval }
         while position < segment.size {
             let count = min(wanted, segment.size - position)
@@ -68,7 +67,7 @@ struct BatchSearch: LogSearch {
             }
             switch outcome {
             case .batches(let batches, let end, let next):
-                // A reader at the end of the chunk is likely to come back for what follows.
+                // The reader is likely to request the following bytes next.
                 if prefetches, segment.waits, next < segment.size {
                     let ahead = position + count
                     let until = min(segment.size, ahead + Self.prefetchedBytes)
@@ -84,7 +83,7 @@ struct BatchSearch: LogSearch {
             case .none:
                 return ReadBatches(end: offset)
             case .needs(let next, let bytes):
-                // A batch too large for the chunk, or the chunk held only batches below `offset`.
+                // The batch is larger than the chunk, or the chunk held only batches below `offset`.
                 position = next
                 wanted = max(bytes, wanted)
             }
@@ -93,15 +92,15 @@ struct BatchSearch: LogSearch {
     }
 }
 
-/// Batches that were read, and where what follows them is.
+/// The batches returned by a read, and the location of the next batch.
 package struct ReadBatches: Sendable {
     package var bytes = ByteBuffer()
-    /// The offset after the last of them, or the one that was asked for if there is none.
+    /// The offset after the last batch, or the requested offset if there is none.
     package var end: Offset
     /// `nil` if they came from memory.
     var place: ReadPlace?
 
-    /// None, at `end`.
+    /// Creates an empty result.
     package init(end: Offset) {
         self.end = end
     }
@@ -113,14 +112,13 @@ package struct ReadBatches: Sendable {
     }
 }
 
-/// Where in a log's files a batch begins.
+/// The location of a batch in a log's files.
 struct ReadPlace: Sendable {
     let segment: Segment.Identity
     let position: Int
 }
 
-/// Where the readers of a log that came last will go on, so that they need neither the index nor what
-/// lies between its entry and the batch.
+/// The locations at which recent readers will continue, which saves them the index lookup and the scan after it.
 struct ReadPlaces {
     private struct Entry {
         var offset: Offset
@@ -130,12 +128,12 @@ struct ReadPlaces {
     private var entries: [Entry] = []
     /// The entry to be replaced next.
     private var oldest = 0
-    /// The log's when the entries were made; they are of no use after a truncation.
+    /// The log's generation when the entries were added; a truncation invalidates them.
     private var generation: UInt64 = 0
 
     private static let limit = 16
 
-    /// A reader that got everything below `offset` goes on at `place`.
+    /// Records that the batch with base offset `offset` is at `location`.
     mutating func note(_ place: ReadPlace, of offset: Offset, generation: UInt64) {
         if generation != self.generation {
             self.generation = generation
@@ -160,30 +158,29 @@ struct ReadPlaces {
     }
 }
 
-/// Finds the batches to return in a piece of a segment, and checks them.
+/// Selects and validates the batches to return from one chunk of a segment.
 private struct ChunkWalk {
     enum Outcome {
-        /// The last of them ends at `end`, and `position` in the segment.
+        /// The last batch ends at offset `end`, and at byte `position` of the segment.
         case batches(ByteBuffer, end: Offset, position: Int)
-        /// All offsets that are looked for are within this placeholder, which extends past them.
+        /// All requested offsets are within this placeholder, which extends past them.
         case placeholder(RecordBatchHeader)
-        /// There is none to return.
         case none
-        /// Nothing yet: `bytes` are needed from `position` on.
+        /// No result yet: `bytes` must be read from `position`.
         case needs(position: Int, bytes: Int)
     }
 
-    /// What is wrong with the batch at `position` of the segment.
+    /// An invalid batch at `position` of the segment.
     struct Flaw: Error {
         var position: Int
         var reason: RecordError
     }
 
     private enum Step {
-        /// Below what is looked for.
+        /// The batch is below the requested offset.
         case passed(RecordBatchHeader)
         case found(RecordBatchHeader)
-        /// The batch is not to be returned.
+        /// The batch is beyond the offset or size limit.
         case ended(RecordBatchHeader)
         /// The chunk ends within the batch.
         case cut(bytes: Int)
@@ -191,7 +188,7 @@ private struct ChunkWalk {
 
     private let search: BatchSearch
     private let chunk: ByteBuffer
-    /// Where in the segment the chunk begins.
+    /// The chunk's position in the segment.
     private let start: Int
     private let segmentSize: Int
 
@@ -202,7 +199,7 @@ private struct ChunkWalk {
         self.segmentSize = segmentSize
     }
 
-    /// - Parameter sequence: what the chunk's first batch has to be; then what the next chunk's has.
+    /// - Parameter sequence: expects this chunk's first batch on entry, and the next chunk's on return.
     func run(_ sequence: inout BatchSequence) throws(Flaw) -> Outcome {
         var found: (start: Int, end: Offset)?
         var index = 0
@@ -212,7 +209,7 @@ private struct ChunkWalk {
             do throws(RecordError) {
                 step = try self.step(at: index, found?.start, &sequence)
             } catch {
-                // The good batches before it are returned; the next read begins with this one, and fails.
+                // Return the valid batches before it; the next read starts at this batch and fails.
                 if found != nil { break }
                 throw Flaw(position: start + index, reason: error)
             }
@@ -238,9 +235,9 @@ private struct ChunkWalk {
         return .batches(batches, end: found.end, position: start + index)
     }
 
-    /// Looks at the batch at `index`.
+    /// Classifies the batch at `index`.
     ///
-    /// - Parameter first: where the first batch that is returned begins.
+    /// - Parameter first: the position of the first batch to be returned.
     private func step(
         at index: Int, _ first: Int?, _ sequence: inout BatchSequence
     ) throws(RecordError) -> Step {
@@ -255,21 +252,22 @@ private struct ChunkWalk {
                 throw .incomplete(needed: header.totalSize, available: left)
             }
             try sequence.take(header)
-            // Otherwise a reader would wait for ever for offsets that only this batch claims to have.
+            // Otherwise a reader would wait forever for offsets that only this batch claims.
             guard header.nextOffset <= search.logEnd else {
-                throw .invalidHeader("it ends above the log")
+                throw .invalidHeader("it ends above the log end offset")
             }
             guard header.nextOffset > search.offset else {
                 return .passed(header)
             }
-            // A batch across the end is not below it. But compaction merges batches, so an old end such as a
-            // checkpointed high watermark can lie within a placeholder, and the reader has to get there.
+            // S17: a reader advances to any end. A batch that spans the end is excluded, but compaction merges batches,
+            // so an old end such as a checkpointed high watermark can lie within a placeholder.
             let isAcrossEnd = header.nextOffset > search.end
             if isAcrossEnd, first != nil || !header.isPlaceholder { return .ended(header) }
             if let first, index + header.totalSize - first > search.maxBytes {
                 return .ended(header)
             }
             guard header.totalSize <= rest.count else { return .cut(bytes: header.totalSize) }
+            // S2: no batch is returned before its CRC is checked.
             try header.checkCRC(rest)
             return isAcrossEnd ? .ended(header) : .found(header)
         }

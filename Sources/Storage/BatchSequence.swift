@@ -2,7 +2,7 @@ import Essentials
 import NIOCore
 import Records
 
-/// Where in a segment's file a batch begins, and what is known of its offsets without reading it.
+/// The position of a batch in a segment file, and the offset that the batch is expected to have.
 struct BatchPlace: Sendable, Equatable {
     enum Known: Sendable, Equatable {
         case baseOffset(Offset)
@@ -13,50 +13,47 @@ struct BatchPlace: Sendable, Equatable {
     var known: Known
 }
 
-/// What the next batch of a log has to be like, going by those before it and by the log's leader epochs.
+/// Validates each batch against the preceding batches and the log's leader epochs.
 ///
-/// A batch's checksum covers neither its base offset nor its leader epoch, which its leader stamps. So
-/// whoever reads batches from a file holds these two against the place that the batch is found at: base
-/// offsets follow on one another without a gap, and the log knows in which epoch each record was appended.
+/// A batch's checksum covers neither its base offset nor its leader epoch, which the leader assigns. Readers therefore
+/// check that offsets are contiguous and that the epoch matches the epoch cache.
 struct BatchSequence: Sendable {
     private var next: BatchPlace.Known
-    /// `nil` where epochs are not looked at.
+    /// `nil` if epochs are not validated.
     private let epochs: EpochCache?
 
-    /// - Parameters:
-    ///   - place: where the first batch is.
-    ///   - epochs: tells the epoch of every record there is, except below its first entry.
+    /// - Parameter epochs: the epochs of all records from its first entry on.
     init(at place: BatchPlace, epochs: EpochCache? = nil) {
         next = place.known
         self.epochs = epochs
     }
 
-    /// Accepts `header` as that of the next batch, or throws what is wrong with it.
+    /// Accepts `header` as the next batch, or throws if its offsets or epoch are wrong.
     mutating func take(_ header: RecordBatchHeader) throws(RecordError) {
         switch next {
         case .baseOffset(let offset):
             guard header.baseOffset == offset else {
                 throw .invalidHeader(
-                    "it begins at offset \(header.baseOffset) where \(offset) comes next")
+                    "it starts at offset \(header.baseOffset), expected \(offset)")
             }
         case .lastOffset(let offset):
             guard header.lastOffset == offset else {
                 throw .invalidHeader(
-                    "it ends with offset \(header.lastOffset) instead of \(offset)")
+                    "it ends at offset \(header.lastOffset), expected \(offset)")
             }
         }
         if let epoch = epochs?.epoch(at: header.lastOffset), epoch != .none,
             epoch != header.leaderEpoch
         {
             throw .invalidHeader(
-                "it is of leader epoch \(header.leaderEpoch) where the log has \(epoch)")
+                "it has leader epoch \(header.leaderEpoch), expected \(epoch)")
         }
         next = .baseOffset(header.nextOffset)
     }
 }
 
 extension RecordBatchHeader {
-    /// Throws unless `batch`, which begins with this header, is what its checksum was made of.
+    /// Throws unless `batch`, which starts with this header, matches its checksum.
     func checkCRC(of batch: ByteBuffer) throws(RecordError) {
         try batch.withUnsafeReadableBytes { bytes throws(RecordError) in try checkCRC(bytes) }
     }

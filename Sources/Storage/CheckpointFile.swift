@@ -1,6 +1,6 @@
 import Essentials
 
-/// One of the checkpoint files of a log directory: an offset for each log, by the name of its folder.
+/// One of a log directory's checkpoint files, which map each log's folder name to an offset.
 enum CheckpointFile: Int, CaseIterable, Comparable {
     case recoveryPoint
     case highWatermark
@@ -18,10 +18,9 @@ enum CheckpointFile: Int, CaseIterable, Comparable {
 
     static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 
-    /// The offsets in the file.
+    /// Reads the offsets.
     ///
-    /// A file that is missing or damaged counts as empty, which is always safe: more of the logs is checked
-    /// then.
+    /// S1: checkpoints may vanish. A missing or corrupt file counts as empty, which only makes recovery check more.
     func read(in directory: String, _ fileSystem: any FileSystem) throws(FileError) -> [String:
         Offset]
     {
@@ -46,7 +45,7 @@ enum CheckpointFile: Int, CaseIterable, Comparable {
     }
 }
 
-/// What the checkpoint files say of one log; `nil` where they say nothing.
+/// The checkpointed offsets of one log; `nil` where a file has no entry.
 struct NotedOffsets: Equatable {
     var recoveryPoint: Offset?
     var highWatermark: Offset?

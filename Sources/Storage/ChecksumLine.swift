@@ -1,19 +1,19 @@
 import Records
 
-/// The last line of a small text file: a key, and a checksum of all that stands before the line.
+/// The last line of a small text file, with a checksum of everything before it.
 ///
-/// Files of earlier releases have no such line, and are read all the same.
+/// Files from earlier releases lack the line and are still accepted.
 struct ChecksumLine {
-    /// All before the checksum's eight digits.
+    /// The prefix before the checksum's eight hex digits.
     let key: String
 
-    /// The file with this text.
+    /// Returns `text` followed by its checksum line.
     func file(_ text: String) -> [UInt8] {
         let bytes = Array(text.utf8)
         return bytes + Array("\(key)\(Self.checksum(bytes[...]))\n".utf8)
     }
 
-    /// What stands before the line, and whether there is one; `nil` if the checksum is wrong.
+    /// Returns the content before the checksum line and whether the line exists, or `nil` on a checksum mismatch.
     func content(of file: [UInt8]) -> (bytes: ArraySlice<UInt8>, isChecked: Bool)? {
         let lineBreak = UInt8(ascii: "\n")
         let start = (file.dropLast().lastIndex(of: lineBreak) ?? -1) + 1

@@ -1,9 +1,9 @@
 import Essentials
 
-/// What a log directory's last user leaves in it when it stops in order.
+/// The marker that a clean shutdown leaves in a log directory.
 struct CleanShutdownMark: Equatable {
     private static let header = "version=2"
-    /// Without a word on producers.
+    /// The version without `producers=` lines.
     private static let oldHeader = "version=1"
     private static let epochKey = "broker.epoch="
     private static let unsettledKey = "unsettled="
@@ -11,13 +11,13 @@ struct CleanShutdownMark: Equatable {
     private static let listKey = "closed.logs="
     private static let checksum = ChecksumLine(key: "crc32c=")
 
-    /// `none` if the process was no registered broker.
+    /// `none` if the process was not a registered broker.
     var brokerEpoch = BrokerEpoch.none
-    /// The folders of logs that were left as an earlier crash left them.
+    /// The folders of logs that still need recovery from an earlier crash.
     var unsettled: Set<String> = []
-    /// The folders of logs that something is known of producers in; `nil` if any may be one.
+    /// The folders of logs with producer state; `nil` if unknown.
     var withProducers: Set<String>?
-    /// The checksum of the list of closed logs that was written with the mark; `nil` for none.
+    /// The checksum of the `ClosedLog` list written with the marker, if any.
     var listChecksum: UInt32?
 
     init(
@@ -30,7 +30,7 @@ struct CleanShutdownMark: Equatable {
         self.listChecksum = listChecksum
     }
 
-    /// `nil` if there is a name that would not be read back.
+    /// `nil` if a folder name contains a line break.
     var encoded: [UInt8]? {
         guard
             unsettled.union(withProducers ?? []).allSatisfy({
@@ -45,7 +45,7 @@ struct CleanShutdownMark: Equatable {
         return Self.checksum.file(text)
     }
 
-    /// `nil` if it is no mark, or not all of one: that counts as none.
+    /// Returns `nil` for a malformed or incomplete marker, which counts as none.
     init?(decoding bytes: [UInt8]) {
         guard bytes.last == UInt8(ascii: "\n"), let (content, _) = Self.checksum.content(of: bytes)
         else { return nil }

@@ -2,31 +2,29 @@ import Essentials
 import NIOCore
 import Records
 
-/// What a log was when it was closed in order, so that the next start need not look for it in its files.
+/// A summary of a cleanly closed log, which saves the next start from reading the log's files.
 ///
-/// All of it can be found there too. It is used at most once, only after a clean stop, and only if the
-/// last segment is as long as it was.
+/// It is used at most once, only after a clean shutdown, and only if the last segment's size is unchanged.
 struct ClosedLog: Equatable {
     struct Segment: Equatable {
         var baseOffset: Offset
         var size: Int
     }
 
-    /// The file that says whose log it is; empty for a log that has none.
+    /// The contents of `partition.metadata`; empty if there is none.
     var metadata: [UInt8]
-    /// In the order of their offsets; never empty.
+    /// In offset order; never empty.
     var segments: [Segment]
     var epochs: [EpochCache.Entry]
     var logStartOffset: Offset
     var logEndOffset: Offset
     var lastBatchEpoch: LeaderEpoch
-    /// The names of the files that tell of its producers.
+    /// The names of the producer snapshot and transaction index files.
     var producerFiles: [String]
 
-    /// What `log`, which was just closed, is; `nil` if that is not all there is in its folder.
+    /// Summarizes a log that was just closed, or returns `nil` if its folder has unexpected files.
     ///
-    /// Whatever else is found there, a leftover or something that a later release keeps, is for a start
-    /// to look at that goes through the files.
+    /// Leftovers and files of a later release need a start that lists the folder.
     init?(_ log: Log) throws(FileError) {
         guard log.segments.count <= Self.maxCount, log.epochs.entries.count <= Self.maxCount else {
             return nil
@@ -60,13 +58,13 @@ struct ClosedLog: Equatable {
 
 extension ClosedLog {
     static let fileName = ".closed-logs"
-    /// The most segments, epochs and bytes of metadata; a log with more is not listed.
+    /// The maximum number of segments, epochs and metadata bytes; a larger log is not listed.
     private static let maxCount = 4_096
     private static let magic: UInt32 = 0x4d4c_434c  // "MLCL"
     /// The largest list that is read.
     static let maxBytes = 64 << 20
 
-    /// The file for these logs, by their folders, and its checksum; logs that don't fit are left out.
+    /// Returns the file's bytes and checksum for logs keyed by folder, omitting logs that do not fit.
     static func encode(_ logs: [String: ClosedLog]) -> (bytes: [UInt8], checksum: UInt32) {
         var buffer = ByteBuffer()
         buffer.writeInteger(magic)
@@ -104,8 +102,7 @@ extension ClosedLog {
         }
     }
 
-    /// The logs in a file, by their folders; none unless it is the one with this checksum, and all of it
-    /// makes sense.
+    /// Returns the logs by folder, or none if the checksum differs or any entry is invalid.
     static func decode(_ bytes: [UInt8], checksum: UInt32) -> [String: ClosedLog] {
         guard bytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else { return [:] }
         var buffer = ByteBuffer(bytes: bytes)
@@ -131,7 +128,7 @@ extension ClosedLog {
             let producerFiles = readNames(from: &buffer),
             let first = segments.first, let last = segments.last
         else { return nil }
-        // What follows relies on it.
+        // Recovery relies on these bounds.
         guard start >= first.baseOffset.rawValue, end < Int64.max >> 1,
             end >= max(start, last.baseOffset.rawValue),
             segments.count == 1 || start < segments[1].baseOffset.rawValue,
@@ -192,9 +189,9 @@ extension ClosedLog {
         return names
     }
 
-    /// A log to which nothing was ever written, so that nobody has to look into its folder.
+    /// Summarizes a log that was never written to, without reading its folder.
     ///
-    /// Leader epochs in which it was to be written have no file, and do not count.
+    /// Its empty leader epochs have no file and are dropped.
     init(unwritten metadata: PartitionMetadata) {
         self.init(
             metadata: metadata.encoded, segments: [Segment(baseOffset: 0, size: 0)], epochs: [],

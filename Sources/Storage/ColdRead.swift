@@ -1,16 +1,16 @@
 import Essentials
 
-/// What comes of a read that must not wait for the disk.
+/// The result of a read that must not block on the disk.
 package enum LogRead<Answer: Sendable>: Sendable {
-    /// `nil` when there is none.
+    /// `nil` if nothing matches.
     case found(Answer?)
-    /// Perform it on a thread that may wait, and hand what comes of it to `Log.resume`.
+    /// Perform the read on a thread that may block, and pass its outcome to `Log.resume`.
     case needsDisk(ColdRead<Answer>)
 }
 
-/// A read of what isn't in memory: segments as they were when it began, and what to look for in them.
+/// A read of data that is not in memory: a snapshot of segments, and the search to run on them.
 ///
-/// May be performed on any thread, also after the log was closed or cut: `Log.resume` notices that.
+/// It may be performed on any thread, even after the log was closed or truncated, which `Log.resume` detects.
 package struct ColdRead<Answer: Sendable>: Sendable {
     struct Part: Sendable {
         let identity: Segment.Identity
@@ -18,14 +18,14 @@ package struct ColdRead<Answer: Sendable>: Sendable {
         let directory: String
         let size: Int
         let interval: Int
-        /// `nil`: it is opened, and the log takes it over.
+        /// If `nil`, the read opens the file and the log adopts it.
         var file: (any File)?
-        /// Where to begin, if that was known, or the index at hand.
+        /// The start location, if it was cached or the index was in memory.
         var start: BatchPlace?
         var maxTimestamp: Int64?
-        /// That of the first batch, if it was looked at.
+        /// The timestamp of the first batch, if it was read.
         var firstTimestamp: Int64?
-        /// Read or made because it was needed; the log takes it over.
+        /// The index that the read loaded or rebuilt; the log adopts it.
         var index: (SegmentIndex, isNew: Bool)?
     }
 
@@ -34,14 +34,14 @@ package struct ColdRead<Answer: Sendable>: Sendable {
     let generation: UInt64
     var parts: [Part]
 
-    /// What a performed read has found.
+    /// The result of a performed read.
     package struct Outcome: Sendable {
         let read: ColdRead
-        /// `nil` when it is in none of the segments.
+        /// `nil` if no segment has a match.
         let result: Result<Answer?, LogError>
     }
 
-    /// Reads; blocks until that is done.
+    /// Performs the read, blocking.
     package consuming func perform() -> Outcome {
         var result: Result<Answer?, LogError> = .success(nil)
         for number in parts.indices {
@@ -55,7 +55,7 @@ package struct ColdRead<Answer: Sendable>: Sendable {
     }
 
     private func perform(_ part: inout Part) -> Result<Answer?, LogError> {
-        // This thread needs a segment of its own: the log's belongs to the log's owner.
+        // `Segment` is not thread-safe, so this thread uses a copy.
         let segment = Segment(
             baseOffset: part.baseOffset, directory: part.directory, size: part.size,
             durableSize: part.size, file: part.file, fileSystem: fileSystem,
@@ -73,7 +73,7 @@ package struct ColdRead<Answer: Sendable>: Sendable {
                     try search.look(in: SegmentReader(segment, waits: true, start: part.start)))
             } catch {
                 guard error.isOfBytes else { throw error }
-                // It may be the index that is wrong. If it isn't, this fails in the same way.
+                // S1: the index may be wrong. Retry with a rebuilt one; real corruption fails the same way again.
                 try segment.remakeIndex()
                 return .success(try search.look(in: SegmentReader(segment, waits: true)))
             }

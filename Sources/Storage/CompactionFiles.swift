@@ -2,12 +2,12 @@ import Essentials
 import NIOCore
 import Records
 
-/// Reads a segment's batches one after the other, and trusts none before its checksum is checked.
+/// Reads a segment's batches in order, verifying each checksum (S2).
 struct CompactionReader {
     private static let window = 1 << 20
 
     private let segment: Segment
-    /// What was read last, from `chunkStart` on in the file.
+    /// The last chunk read, which starts at `chunkStart` in the file.
     private var chunk = ByteBuffer()
     private var chunkStart = 0
     private var position = 0
@@ -63,13 +63,12 @@ struct CompactionReader {
         return (header, batch)
     }
 
-    /// What is wrong with the batch that was returned last.
+    /// Returns a corruption error for the last batch.
     func corrupt(_ error: RecordError) -> LogError {
         .corruptBatch(segment: segment.path, position: lastPosition, error)
     }
 
-    /// Checks a batch that is larger than the window before memory is taken for it, since its length may be
-    /// wrong.
+    /// Verifies a batch larger than the window before allocating memory for it, since its length may be corrupt.
     private func checkLarge(_ header: RecordBatchHeader) throws(LogError) {
         guard header.totalSize > Self.window else { return }
         let file = try io { () throws(FileError) in try segment.open() }
@@ -87,7 +86,7 @@ struct CompactionReader {
         }
     }
 
-    /// Sees to it that `count` bytes from `position` on are there; the file has them.
+    /// Loads `count` bytes from `position`, which must be within the file.
     private mutating func fill(
         _ count: Int, _ progress: inout CompactionProgress
     ) throws(LogError) {
@@ -99,7 +98,7 @@ struct CompactionReader {
     }
 }
 
-/// Writes the segment that takes the place of others, to a file beside them.
+/// Writes a compacted segment to a `.cleaned` file.
 struct CompactionWriter {
     private static let window = 1 << 20
 
@@ -109,11 +108,11 @@ struct CompactionWriter {
     private var pending = ByteBuffer()
     private var written = 0
     private(set) var index: SegmentIndex
-    /// Offsets of one leader epoch that nothing has been written for yet.
+    /// Removed offsets of one leader epoch that still need a placeholder.
     private var gap: (offsets: Range<Offset>, epoch: LeaderEpoch)?
     /// The end of the last purged batch in `gap`.
     private var purgedEnd: Offset?
-    /// Placeholders that there were, less those that were written.
+    /// Placeholders read minus placeholders written.
     private var placeholders = 0
     private var hasChanges = false
 
@@ -126,10 +125,10 @@ struct CompactionWriter {
     var size: Int { written + pending.readableBytes }
     private var path: String { "\(survey.directory)/\(name.cleaned)" }
 
-    /// Whether anything differs from the one segment that was added.
+    /// Whether the output differs from its single source segment.
     var isChanged: Bool { hasChanges || placeholders != 0 }
 
-    /// Whether another segment may go into the same file.
+    /// Whether another source segment fits in the same file.
     func hasRoom(for item: CompactionSurvey.Item) -> Bool {
         let (total, overflow) = size.addingReportingOverflow(item.size)
         let entries = index.offsets.count + item.size / max(1, survey.config.indexIntervalBytes) + 1
@@ -173,7 +172,7 @@ struct CompactionWriter {
     private mutating func closeGap(_ progress: CompactionProgress) throws(LogError) {
         guard let gap else { return }
         self.gap = nil
-        // The mark ends with the last purged batch, so that a follower beyond that keeps its log.
+        // P24: a purge is marked. The mark ends with the last purged batch, so that a follower beyond it keeps its log.
         let split = purgedEnd.take() ?? gap.offsets.lowerBound
         let parts = [
             (gap.offsets.lowerBound..<split, true), (split..<gap.offsets.upperBound, false),
@@ -213,7 +212,7 @@ struct CompactionWriter {
     private mutating func openFile() throws(LogError) -> any File {
         if let file { return file }
         let (path, permit) = (path, survey.permit)
-        // Under the folder's lock: by now the path may be that of another log's folder.
+        // Under the folder's lock, because the path may belong to another log by now.
         let file = try io { () throws(FileError) in
             try survey.files.withState { state, fileSystem throws(FileError) -> (any File)? in
                 guard state.path != nil, survey.files.permit == permit, state.swap == nil else {
@@ -227,19 +226,17 @@ struct CompactionWriter {
         return file
     }
 
-    /// All of the segments is added.
+    /// Writes the remaining output after the last source segment.
     mutating func finish(_ progress: CompactionProgress) throws(LogError) {
         try closeGap(progress)
         try writePending(progress)
     }
 
-    /// Makes the file's bytes durable.
     func sync() throws(LogError) {
         guard let file else { return }
         try survey.health.watch { () throws(FileError) in try file.sync() }
     }
 
-    /// Removes the file.
     func discard() {
         guard file != nil else { return }
         // A leftover is removed at the next start.

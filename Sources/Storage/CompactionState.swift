@@ -2,7 +2,7 @@ import Essentials
 import NIOCore
 import Records
 
-/// What becomes of a batch.
+/// What compaction does with a batch.
 enum BatchVerdict {
     case kept
     case replaced(ByteBuffer, RecordBatchHeader)
@@ -10,7 +10,7 @@ enum BatchVerdict {
     case dropped(isPurged: Bool)
 }
 
-/// How far a compaction is, for whoever slows it down or looks on.
+/// Reports a compaction's progress, for throttling and monitoring.
 struct CompactionProgress {
     let totalBytes: Int
     let pace: @Sendable (Int, Double) throws(LogError) -> Void
@@ -35,7 +35,7 @@ struct CompactionProgress {
     }
 }
 
-/// Where the last batches of producers lie in what is compacted for the first time.
+/// The offsets of each producer's last data batch and last marker in the dirty range.
 struct ProducerEnds {
     private struct End {
         var data: Offset?
@@ -43,10 +43,10 @@ struct ProducerEnds {
     }
 
     private var ends: [Int64: End] = [:]
-    /// So many producers are noted at most, so that the memory for them has a bound.
+    /// Bounds the memory used.
     private static let maxCount = 1 << 20
 
-    /// Takes note of a batch, in the order of their offsets; false when there is no room for its producer.
+    /// Records a batch, in offset order; returns false if the producer limit is reached.
     mutating func note(_ header: RecordBatchHeader) -> Bool {
         guard header.producerID >= 0 else { return true }
         guard ends.count < Self.maxCount || ends[header.producerID] != nil else { return false }
@@ -61,8 +61,7 @@ struct ProducerEnds {
     /// Whether the batch may be the last of its producer.
     func isLast(_ header: RecordBatchHeader) -> Bool {
         let end = ends[header.producerID]
-        // A producer that was not noted has its last batch in what was compacted earlier, and nobody knows
-        // which one that is: all of them are kept.
+        // An unrecorded producer's last batch is somewhere in the clean range, so all its batches are kept.
         guard let last = header.isControl ? end?.marker : end?.data else { return true }
         return header.lastOffset == last
     }

@@ -1,45 +1,43 @@
 internal import Configuration
 package import Essentials
 
-/// How a topic wants its logs compacted.
+/// A topic's compaction settings.
 package struct CompactionPolicy: Sendable, Hashable {
-    /// The share of bytes not yet compacted from which on it is worth it (`min.cleanable.dirty.ratio`).
+    /// The fraction of dirty bytes above which compaction is due (`min.cleanable.dirty.ratio`).
     package var minDirtyRatio = NodeConfiguration.defaults.minCleanableDirtyRatio
-    /// How long a record is safe (`min.compaction.lag.ms`).
+    /// The minimum age of a record before it is compacted (`min.compaction.lag.ms`).
     package var minLag = NodeConfiguration.defaults.minCompactionLag
-    /// A record that is older makes compaction due whatever the ratio (`max.compaction.lag.ms`).
+    /// A dirty record older than this makes compaction due at any ratio (`max.compaction.lag.ms`).
     package var maxLag = NodeConfiguration.defaults.maxCompactionLag
-    /// How long tombstones and transaction markers stay once nothing is left that they are about
-    /// (`delete.retention.ms`).
+    /// How long tombstones and transaction markers outlive the records they refer to (`delete.retention.ms`).
     ///
-    /// A consumer that is further behind misses them. A replica that was away for longer copies the whole log
-    /// again (P24).
+    /// A consumer that lags further misses them. A replica that was offline for longer refetches the whole log (P24).
     package var deleteRetention = NodeConfiguration.defaults.deleteRetention
 
     package init() {}
 }
 
-/// A log's segments as they were at some moment: what compaction decides by, on any thread.
+/// A snapshot of a log's segments, from which compaction works on any thread.
 package struct CompactionSurvey: Sendable {
     struct Item: Sendable {
         let baseOffset: Offset
-        /// Where the next segment starts, or the log ended.
+        /// The next segment's base offset, or the log end offset.
         let endOffset: Offset
         let size: Int
         let isActive: Bool
-        /// `nil` if it would have to be read.
+        /// `nil` if not loaded.
         var maxTimestamp: Int64?
     }
 
-    /// In the order of their offsets; the last is the one that is written.
+    /// In offset order; the last is the active segment.
     var items: [Item]
-    /// Where the log starts.
+    /// The log start offset.
     let start: Offset
-    /// Everything below was compacted when it was last done.
+    /// The end of the last compaction.
     let firstDirty: Offset
     /// Everything below is committed, durable, and part of no open transaction.
     let limit: Offset
-    /// Everything below is committed; the fate of a transaction shows up to here.
+    /// Everything below is committed; transaction markers are read up to here.
     let committedEnd: Offset
     let generation: UInt64
     let epochs: EpochCache
@@ -49,38 +47,38 @@ package struct CompactionSurvey: Sendable {
     let files: LogFolder
     let health: StorageHealth
     let store: (any LogCheckpointStore)?
-    /// Producers whose sequences the log knows.
+    /// The producers that the log has state for.
     let producers: Set<Int64>
-    /// What `LogFolder` demands of whoever replaces segments.
+    /// The `LogFolder` permit required to replace segments.
     let permit: UInt64
 
     package var folder: String { String(directory.split(separator: "/").last ?? "") }
 }
 
-/// What there is to compact in a log.
+/// The compaction work that a log has.
 package struct CompactionNeed: Sendable, Hashable {
     package var firstDirtyOffset: Offset
-    /// Where it would have to stop.
+    /// The end of the cleanable range.
     package var endOffset: Offset
-    /// The bytes of the segments that are compacted.
+    /// The size of the compacted segments.
     package var cleanBytes: Int
-    /// The bytes of those that could be.
+    /// The size of the dirty, cleanable segments.
     package var dirtyBytes: Int
-    /// Whether a record has waited for longer than it may.
+    /// Whether a record has exceeded `max.compaction.lag.ms`.
     package var isOverdue: Bool
 
     package var dirtyRatio: Double {
         dirtyBytes == 0 ? 0 : Double(dirtyBytes) / Double(cleanBytes + dirtyBytes)
     }
 
-    /// Whether it is to be done now.
+    /// Whether compaction should run now.
     package func isDue(by policy: CompactionPolicy) -> Bool {
         dirtyBytes > 0 && (isOverdue || dirtyRatio > policy.minDirtyRatio)
     }
 }
 
 extension CompactionSurvey {
-    /// What there is to do by `policy`; may read the indexes of segments.
+    /// Returns the work to do under `policy`; may read segment indexes.
     ///
     /// - Parameter now: milliseconds since 1970.
     package mutating func need(
@@ -96,6 +94,7 @@ extension CompactionSurvey {
                 need.cleanBytes += item.size
                 continue
             }
+            // S9: compaction stays off the active segment and below the LSO, which bounds `limit`.
             guard !item.isActive, item.endOffset <= limit else { break }
             if policy.minLag > .zero {
                 let newest = try maxTimestamp(of: index)
@@ -113,13 +112,13 @@ extension CompactionSurvey {
         return need
     }
 
-    /// How long ago `timestamp` was; the clock that gave it may have been ahead.
+    /// Returns the age of `timestamp`, which is negative if its clock was ahead.
     static func age(of timestamp: Int64, _ now: Int64) -> Duration {
         let (age, overflow) = now.subtractingReportingOverflow(timestamp)
         return .milliseconds(overflow ? .max : age)
     }
 
-    /// A segment of our own: the log's belongs to the log's owner.
+    /// Returns a copy of the segment for this thread.
     func segment(_ item: Item) -> Segment {
         Segment(
             baseOffset: item.baseOffset, directory: directory, size: item.size,

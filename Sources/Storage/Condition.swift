@@ -1,9 +1,9 @@
 import Essentials
 import Glibc
 
-/// A lock with a condition that threads can wait for.
+/// A mutex with a condition variable.
 final class Condition: @unchecked Sendable {
-    // Both stay at one address, and are made for use by many threads.
+    // Sendable: both have a stable address and are thread-safe.
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
 
@@ -31,7 +31,7 @@ final class Condition: @unchecked Sendable {
     func wakeOne() { pthread_cond_signal(condition) }
     func wakeAll() { pthread_cond_broadcast(condition) }
 
-    /// Waits, at the latest until `time` by `SystemClock.now`.
+    /// Waits for a signal, or until `SystemClock.now` reaches `time`.
     func wait(until time: MonotonicTime) {
         let (seconds, rest) = time.nanoseconds.quotientAndRemainder(dividingBy: 1_000_000_000)
         var limit = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))

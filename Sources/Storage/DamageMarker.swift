@@ -1,10 +1,10 @@
 import Essentials
 
-/// Says that a log was found corrupt, so that a clean shutdown does not make it look sound.
+/// A file that marks a log as corrupt, so that a clean shutdown does not make it look healthy.
 struct DamageMarker {
     static let fileName = "damaged"
 
-    /// Where the log ended when a running process found the corruption; `nil` if that is not known.
+    /// The log end offset when a running process found the corruption, if known.
     var logEndOffset: Offset?
 
     init(logEndOffset: Offset? = nil) {

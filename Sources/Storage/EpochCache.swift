@@ -1,10 +1,9 @@
 import Essentials
 
-/// Where each leader epoch starts in a log, as far back as the log goes.
+/// The start offset of each leader epoch in a log.
 ///
-/// Epochs and start offsets rise from entry to entry. The last epoch may be empty: its leader has
-/// begun and not yet appended. An empty epoch that another follows leaves no trace; its end offset
-/// is the next one's start all the same.
+/// S11: epochs and start offsets increase strictly. The last epoch may be empty, if its leader has not appended yet. An
+/// empty epoch is dropped when another follows; its end offset is still the next epoch's start.
 struct EpochCache: Equatable {
     struct Entry: Equatable, Sendable {
         var epoch: LeaderEpoch
@@ -22,19 +21,17 @@ struct EpochCache: Equatable {
 
     var latest: LeaderEpoch { entries.last?.epoch ?? .none }
 
-    /// Notes that `epoch` starts at `startOffset`, unless it, or a later one, is known already.
-    ///
-    /// Returns whether anything changed.
+    /// Records that `epoch` starts at `startOffset` and returns true, unless it or a later epoch is already known.
     @discardableResult
     mutating func assign(_ epoch: LeaderEpoch, startOffset: Offset) -> Bool {
         guard epoch > latest else { return false }
-        // Nothing was appended in an epoch that starts no lower than its successor.
+        // An epoch that starts no lower than its successor is empty.
         while let last = entries.last, last.startOffset >= startOffset { entries.removeLast() }
         entries.append(Entry(epoch: epoch, startOffset: startOffset))
         return true
     }
 
-    /// Forgets the epochs that start at `end` or later: the log now ends there.
+    /// Removes the epochs that start at or after the new log end offset.
     @discardableResult
     mutating func truncate(to end: Offset) -> Bool {
         let count = entries.count
@@ -42,7 +39,7 @@ struct EpochCache: Equatable {
         return entries.count != count
     }
 
-    /// Forgets where epochs started below `start`, where the log now starts.
+    /// Removes or clamps the entries below the new log start offset.
     @discardableResult
     mutating func advanceStart(to start: Offset) -> Bool {
         guard let kept = entries.lastIndex(where: { $0.startOffset <= start }) else { return false }
@@ -56,7 +53,7 @@ struct EpochCache: Equatable {
         entries.removeAll()
     }
 
-    /// Where the first epoch starts that `newer` has beyond these; `nil` if it does not just go on with them.
+    /// Returns the start of the first epoch that `newer` adds, or `nil` unless `newer` extends this cache.
     func firstMissing(of newer: EpochCache) -> Offset? {
         guard newer.entries.count > entries.count, newer.entries.starts(with: entries) else {
             return nil
@@ -64,13 +61,13 @@ struct EpochCache: Equatable {
         return newer.entries[entries.count].startOffset
     }
 
-    /// The epoch that the record at `offset` has; `none` below the first.
+    /// Returns the epoch of the record at `offset`, or `none` below the first entry.
     func epoch(at offset: Offset) -> LeaderEpoch {
         let after = entries.partitioningIndex { $0.startOffset > offset }
         return after == 0 ? .none : entries[after - 1].epoch
     }
 
-    /// The largest epoch not above `epoch`, and where it ends; `logEnd` is where the last one does.
+    /// Returns the largest epoch not above `epoch` and its end offset; the last epoch ends at `logEnd`.
     func end(for epoch: LeaderEpoch, logEnd: Offset) -> (epoch: LeaderEpoch, endOffset: Offset)? {
         guard let index = entries.lastIndex(where: { $0.epoch <= epoch }) else { return nil }
         let next = index + 1
@@ -83,12 +80,12 @@ struct EpochCache: Equatable {
 extension EpochCache {
     static let fileName = "leader-epoch-checkpoint"
 
-    /// Kafka's text form: a version, a count, then a line with epoch and start offset each.
+    /// Kafka's text format: a version, a count, and one line per entry with epoch and start offset.
     var encoded: [UInt8] {
         CheckpointText.encode(entries.map { "\($0.epoch) \($0.startOffset)" }, version: 0)
     }
 
-    /// What the file says; `nil` unless it is whole and makes sense.
+    /// Returns `nil` unless the file is complete and valid.
     init?(decoding bytes: [UInt8]) {
         guard
             let lines = CheckpointText.lines(of: bytes, version: 0)
@@ -103,10 +100,9 @@ extension EpochCache {
     }
 }
 
-/// The frame that Kafka's checkpoint files share: a version, a count, and that many lines.
+/// The format of Kafka's checkpoint files: a version, a count, and that many lines.
 ///
-/// Here a line with a checksum of all before it follows, which shows when a digit has changed since it was
-/// written. A file without one was written by an earlier release, or by a person.
+/// Millrace appends a checksum line. A file without one was written by an earlier release or by hand.
 package enum CheckpointText {
     private static let checksum = ChecksumLine(key: "crc32c ")
 
@@ -116,14 +112,14 @@ package enum CheckpointText {
         return checksum.file(text)
     }
 
-    /// Whether there is a checksum in a file that `lines` takes.
+    /// Whether a valid file has a checksum line.
     static func hasChecksum(_ bytes: [UInt8]) -> Bool {
         checksum.content(of: bytes)?.isChecked ?? false
     }
 
-    /// The words of each line after the first two; `nil` unless the file is whole.
+    /// Returns the fields of each line after the header, or `nil` unless the file is complete.
     package static func lines(of bytes: [UInt8], version: Int) -> [[Substring]]? {
-        // Without its last line break the last number may have lost digits.
+        // Without the final line break, the last number may be truncated.
         guard bytes.last == UInt8(ascii: "\n"), let (content, _) = checksum.content(of: bytes)
         else { return nil }
         let text = String(decoding: content, as: UTF8.self)

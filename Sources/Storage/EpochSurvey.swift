@@ -1,13 +1,11 @@
 import Essentials
 import Records
 
-/// Finds out where a log's leader epochs begin, from the headers of its batches and from what its epoch
-/// file says, either of which may have rotted.
+/// Derives a log's leader epochs from its batch headers and its epoch file, either of which may be corrupt.
 ///
-/// No checksum covers the epoch in a batch's header. But epochs never fall along a log, so that a single
-/// batch which stands out from those around it is the one that is wrong. And below the recovery point the
-/// file was right when it was written, and has a checksum: a single batch that contradicts it is wrong,
-/// too. Only when several do, it is not this log's file.
+/// No checksum covers a header's epoch. But epochs never decrease along a log, so a single outlier batch is corrupt.
+/// Below the recovery point the checksummed file is authoritative, so a single batch that contradicts it is corrupt
+/// too. If several do, the file belongs to another log.
 struct EpochSurvey {
     private struct Run {
         var epoch: LeaderEpoch
@@ -15,7 +13,7 @@ struct EpochSurvey {
         var batchCount: Int
     }
 
-    /// What the file says of the records below `knownEnd`; empty without one that has a checksum.
+    /// The file's epochs below `knownEnd`; empty without a checksummed file.
     private let known: EpochCache
     private let knownEnd: Offset
     private var runs: [Run] = []
@@ -28,18 +26,17 @@ struct EpochSurvey {
         knownEnd = end
     }
 
-    /// Takes note of the next batch.
     mutating func note(_ header: RecordBatchHeader) {
         if header.lastOffset < knownEnd {
             let epoch = known.epoch(at: header.lastOffset)
             if epoch != .none, epoch != header.leaderEpoch { contradictions += 1 }
         }
-        // Were it to take the place of the batch before, both would be of no epoch, and pass unchecked.
+        // If it replaced the previous run, both batches would have no epoch and escape validation.
         guard header.leaderEpoch != .none else { return }
         var start = header.baseOffset
         while let last = runs.last, last.epoch > header.leaderEpoch {
             let before = runs.dropLast().last?.epoch ?? .none
-            // Either the batch before stands out, or this one.
+            // Either the previous batch or this one is the outlier.
             guard last.batchCount == 1, before <= header.leaderEpoch else { return }
             runs.removeLast()
             if runs.isEmpty { start = last.startOffset }
@@ -51,13 +48,13 @@ struct EpochSurvey {
         }
     }
 
-    /// The epoch of the last batch, if no other has it: nothing that follows shows that its header is right.
+    /// The epoch of the last batch if no other batch confirms it.
     var loneLastEpoch: LeaderEpoch? { runs.last.flatMap { $0.batchCount == 1 ? $0.epoch : nil } }
 
-    /// Whether the file can't be that of the batches that were noted.
+    /// Whether the epoch file belongs to another log.
     var isFileForeign: Bool { contradictions > 1 }
 
-    /// The epoch of every record, whatever the header of a single batch says.
+    /// The epochs of all records, ignoring outliers.
     var epochs: EpochCache {
         var epochs = isFileForeign ? EpochCache() : known
         let end = epochs.entries.isEmpty ? 0 : knownEnd

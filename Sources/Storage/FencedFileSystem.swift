@@ -1,11 +1,10 @@
 import Glibc
 import Synchronization
 
-/// A file system whose writes can be ended for good, as the end of a process ends them.
+/// A file system whose writes can be stopped permanently, as a process exit would.
 ///
-/// When a log directory fails, threads may still be compacting, truncating or deleting in it. Once `fence` has
-/// returned true, none of them changes a file any more, also not through a file that is already open. Reads stay
-/// allowed.
+/// When a log directory fails, threads may still be compacting, truncating or deleting in it. S16: once `fence` has
+/// returned true, none of them can change a file, even an open one. Reads are still allowed.
 package final class FencedFileSystem: FileSystem {
     private let base: any FileSystem
     /// Twice the number of writers, plus one once it is fenced.

@@ -1,14 +1,13 @@
 import Glibc
 import Synchronization
 
-/// Keeps the number of open segment files within a bound; for all logs of a process together.
+/// Bounds the number of open segment files across all logs of a process.
 ///
-/// Of those that are open the ones not used lately are closed, and opened again when they are needed. A
-/// file with bytes that were not synced stays open, since a later descriptor might not hear that they
-/// could not be written: while there are too many of those, a thread syncs the oldest, and the bound is
-/// exceeded for that long.
+/// Files not used recently are closed, and reopened on demand. A file with unsynced writes stays open, because a new
+/// descriptor might miss a writeback error. If there are too many of those, the limit is exceeded while a background
+/// thread syncs the oldest.
 package final class FileHandles: Sendable {
-    /// How many files are to be open at most.
+    /// The maximum number of open files.
     package let limit: Int
     private let state = Mutex(State())
 
@@ -17,9 +16,9 @@ package final class FileHandles: Sendable {
     }
 
     private struct State {
-        /// The files that are open, in no order, and some that are gone.
+        /// The open files, unordered, including some that were deallocated.
         var entries: [Entry] = []
-        /// The next to be looked at.
+        /// The clock hand: the next eviction candidate.
         var hand = 0
         var isSyncing = false
     }
@@ -28,7 +27,7 @@ package final class FileHandles: Sendable {
         self.limit = max(1, limit)
     }
 
-    /// Raises what the system allows this process as far as it may, and returns that.
+    /// Raises the process's soft file descriptor limit to the hard limit, and returns the limit in effect.
     package static func raiseSystemLimit() -> Int {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return 1_024 }
@@ -45,7 +44,7 @@ package final class FileHandles: Sendable {
         state.withLock { state in state.entries.count { $0.file?.isOpen ?? false } }
     }
 
-    /// Makes room for one more.
+    /// Registers an open file, evicting others if needed.
     fileprivate func admit(_ file: LimitedFile) {
         let startsSyncing = state.withLock { state in
             var tries = 32
@@ -61,7 +60,7 @@ package final class FileHandles: Sendable {
         if startsSyncing { startSyncing() }
     }
 
-    /// Looks at one file, and closes it if it was not used lately and may be closed.
+    /// Advances the clock hand by one file, closing it if it is durable and was not used recently.
     private func closeOne(_ state: inout State) {
         guard !state.entries.isEmpty else { return }
         if state.hand >= state.entries.count { state.hand = 0 }
@@ -74,7 +73,7 @@ package final class FileHandles: Sendable {
         }
     }
 
-    /// Closes files until a call that found no descriptor left may go better.
+    /// Closes files so that a call that ran out of descriptors can be retried.
     fileprivate func makeRoom() {
         state.withLock { state in
             let count = state.entries.count
@@ -82,7 +81,7 @@ package final class FileHandles: Sendable {
         }
     }
 
-    /// Syncs files until few enough are left that may not be closed.
+    /// Starts a thread that syncs files so that they can be closed.
     private func startSyncing() {
         guard let thread = SystemThread(name: "file-sync", { self.syncSome() }) else {
             return state.withLock { $0.isSyncing = false }
@@ -91,21 +90,19 @@ package final class FileHandles: Sendable {
     }
 
     private func syncSome() {
-        // A few more are closed than necessary, so that the next file to be opened does not start this
-        // again.
+        // Close a few extra files, so that the next open does not start another thread.
         let target = limit - limit / 8
         var mayGoOn = true
         while true {
             let files = state.withLock { state -> [LimitedFile]? in
                 state.entries.removeAll { !($0.file?.isOpen ?? false) }
                 state.hand = 0
-                // More files may have been opened meanwhile, and none may follow that would start this
-                // again.
+                // Recheck, because files opened meanwhile did not start a thread of their own.
                 guard mayGoOn, state.entries.count > limit else {
                     state.isSyncing = false
                     return nil
                 }
-                // The oldest are first, but for those that took the place of another.
+                // The entries are roughly oldest first.
                 return state.entries.prefix(state.entries.count - target).compactMap(\.file)
             }
             guard let files else { return }
@@ -118,7 +115,7 @@ package final class FileHandles: Sendable {
     }
 }
 
-/// A file system whose segment files are open only while `handles` has room for them.
+/// A file system whose open segment files are bounded by `FileHandles`.
 package struct LimitedFileSystem: FileSystem {
     fileprivate let base: any FileSystem
     fileprivate let handles: FileHandles
@@ -135,7 +132,7 @@ package struct LimitedFileSystem: FileSystem {
         return try LimitedFile(path, mode, of: self)
     }
 
-    /// Closes other files and tries again while the process has no descriptor left.
+    /// Runs `body`, closing other files and retrying while the process is out of descriptors.
     fileprivate func withRoom<T>(_ body: () throws(FileError) -> T) throws(FileError) -> T {
         var tries = 0
         while true {
@@ -145,7 +142,7 @@ package struct LimitedFileSystem: FileSystem {
                 tries += 1
                 guard error.isOutOfDescriptors, tries < 50 else { throw error }
                 handles.makeRoom()
-                // Other parts of the process hold the descriptors, and give some back after a while.
+                // Other parts of the process hold the descriptors, and may release some.
                 if tries > 2 { usleep(10_000) }
             }
         }
@@ -189,19 +186,19 @@ package struct LimitedFileSystem: FileSystem {
     }
 }
 
-/// A file that is closed while it isn't used, unless the report of a failed write could be lost by that.
+/// A file that may be closed while idle, unless that could lose a writeback error.
 private final class LimitedFile: File {
     private struct State {
         /// `nil` while it is closed.
         var file: (any File)?
-        /// Counts what has been changed, and how much of that is durable.
+        /// The number of changes, and the number of those that are durable.
         var changes: UInt64 = 0
         var durable: UInt64 = 0
-        /// How many calls are under way that change it.
+        /// The number of changes in progress.
         var writers = 0
-        /// All that there was in it has been made durable once.
+        /// Whether the file was synced at least once.
         var wasSynced = false
-        /// Why a sync failed that was only to make room; every later call fails for the same reason.
+        /// The error of an eviction sync; every later call fails with it.
         var failure: FileError?
     }
 
@@ -216,18 +213,18 @@ private final class LimitedFile: File {
         self.path = path
         self.system = system
         identity = file.identity
-        // One that was just made may have been emptied.
+        // Creating may have truncated an existing file.
         state = Mutex(State(file: file, changes: mode == .create ? 1 : 0))
         system.handles.admit(self)
     }
 
-    /// Without waiting, since whoever is about to open it may wait for the handles.
+    /// Does not block, because a thread that is opening the file may be waiting for the `FileHandles` lock.
     var isOpen: Bool { state.withLockIfAvailable { $0.file != nil } ?? true }
 
-    /// Whether it was used since this was asked last.
+    /// Returns and clears the used flag.
     func wasUsed() -> Bool { isInUse.exchange(false, ordering: .relaxed) }
 
-    /// Returns whether the file is closed now; whoever uses it at this moment keeps it for so long.
+    /// Returns whether the file is now closed; a call in progress keeps its descriptor until it returns.
     func closeIfDurable() -> Bool {
         state.withLockIfAvailable { state in
             guard state.changes == state.durable, state.writers == 0, state.failure == nil else {
@@ -255,7 +252,7 @@ private final class LimitedFile: File {
             let file = try system.withRoom { () throws(FileError) in
                 try system.base.open(path, .readWrite)
             }
-            // Another file has its name now.
+            // The path now names another file.
             guard file.identity == identity else {
                 throw FileError(.open, path, code: ESTALE)
             }
@@ -278,8 +275,8 @@ private final class LimitedFile: File {
         // Counted before the change, so that the file is not closed meanwhile.
         state.withLock { $0.writers += 1 }
         defer {
-            // Afterwards, since a sync that has begun before covers nothing of it; nor is it known what a
-            // call has changed that failed.
+            // Counted afterwards, because an earlier sync does not cover the change. A failed call may have written
+            // too.
             state.withLock { state in
                 state.writers -= 1
                 state.changes += 1
@@ -335,7 +332,7 @@ private final class LimitedFile: File {
         try sync { file throws(FileError) in try file.sync() }
     }
 
-    /// - Parameter ifOpen: only what was changed here counts, of which a closed file has none.
+    /// - Parameter ifOpen: whether to skip a closed file, which has no unsynced changes from this process.
     private func sync(
         ifOpen: Bool = false, _ body: (any File) throws(FileError) -> Void
     ) throws(FileError) {
@@ -343,8 +340,7 @@ private final class LimitedFile: File {
             if let failure = state.failure { throw failure }
             return (state.file, state.changes, state.wasSynced)
         }
-        // It is closed only when all that was changed here is durable. But if nothing has synced it so
-        // far there may be what an earlier process has written.
+        // A closed file has no unsynced changes of ours, but until its first sync it may have an earlier process's.
         if open == nil, isKnown || ifOpen { return }
         let file = if let open { open } else { try self.open().file }
         try body(file)
@@ -356,11 +352,11 @@ private final class LimitedFile: File {
     }
 }
 
-/// What tells a file from another that has got its name.
+/// Distinguishes a file from a later one with the same name.
 package struct FileIdentity: Hashable, Sendable {
     package var device: UInt64
     package var number: UInt64
-    /// Differs when the number is given to another file.
+    /// Changes when the inode number is reused.
     package var generation: UInt64
 
     package init(device: UInt64, number: UInt64, generation: UInt64) {

@@ -1,47 +1,47 @@
 import Glibc
 
-/// The disk as storage sees it; nothing here touches files in any other way.
+/// The interface through which storage accesses files.
 ///
-/// Each call blocks until it is done. Only what was synced outlives a power loss.
+/// Every call blocks. Only synced data survives a power loss.
 package protocol FileSystem: Sendable {
     func open(_ path: String, _ mode: FileMode) throws(FileError) -> any File
-    /// The bytes in the regular file at `path`; `nil` when nothing is there.
+    /// Returns the size of the regular file at `path`, or `nil` if it does not exist.
     func size(of path: String) throws(FileError) -> Int?
-    /// When the file at `path` was last written, in milliseconds since 1970; `nil` if that is not known.
+    /// Returns the modification time in milliseconds since 1970, or `nil` if unknown.
     func modificationTime(of path: String) throws(FileError) -> Int64?
-    /// The names in a directory, sorted; `.` and `..` are left out.
+    /// Returns the sorted names in a directory, without `.` and `..`.
     func contents(of directory: String) throws(FileError) -> [String]
     func isDirectory(_ path: String) throws(FileError) -> Bool
-    /// Makes one directory; it is no error when it is there already, for which this returns false.
+    /// Creates one directory; returns false if it already exists.
     @discardableResult
     func makeDirectory(_ path: String) throws(FileError) -> Bool
-    /// Renames a file, replacing one of the new name, or a directory.
+    /// Renames a file or directory, replacing a file with the new name.
     func rename(_ path: String, to newPath: String) throws(FileError)
-    /// Removes a file; it is no error when there is none.
+    /// Removes a file, if it exists.
     func remove(_ path: String) throws(FileError)
     /// Removes a directory that is empty.
     func removeDirectory(_ path: String) throws(FileError)
-    /// Makes the directory's entries durable: files made, renamed and removed.
+    /// Makes created, renamed and removed directory entries durable.
     func syncDirectory(_ path: String) throws(FileError)
-    /// How much room there is where `path` is; `nil` where that is not known.
+    /// Returns the space of the file system at `path`, or `nil` if unknown.
     func space(at path: String) throws(FileError) -> FileSystemSpace?
-    /// Makes everything durable that was written to the file system which `path` is on, by whomever.
+    /// Syncs the whole file system that contains `path`.
     ///
-    /// `false` if nobody would hear of a failure; then nothing may be taken to be durable.
+    /// - Returns: false if errors would go unreported; nothing may be assumed durable then.
     func syncFileSystem(_ path: String) throws(FileError) -> Bool
-    /// Opens the file system that `directory` is on, for syncing all of it at once.
+    /// Opens the file system that contains `directory`, for syncing it as a whole.
     ///
-    /// - Returns: `nil` where errors would go unnoticed, or where it isn't known that they don't.
+    /// - Returns: `nil` unless it is known to report errors.
     func volume(of directory: String) throws(FileError) -> (any Volume)?
-    /// Locks the file, making it if need be; `nil` while another process, or lock, holds it.
+    /// Locks the file, creating it if needed; returns `nil` if it is already locked.
     func lock(_ path: String) throws(FileError) -> (any FileLock)?
 }
 
-/// The room of a file system, in bytes.
+/// The space of a file system, in bytes.
 package struct FileSystemSpace: Hashable, Sendable {
-    /// What this process may still use.
+    /// The space available to this process.
     package var free: Int
-    /// That, and what is used already.
+    /// Available plus used space.
     package var total: Int
 
     package init(free: Int, total: Int) {
@@ -49,7 +49,7 @@ package struct FileSystemSpace: Hashable, Sendable {
         self.total = total
     }
 
-    /// Whether less than a twentieth is left.
+    /// Whether less than 5 % is free.
     package var isScarce: Bool { free < total / 20 }
 }
 
@@ -62,70 +62,61 @@ extension FileSystem {
 package enum FileMode: Sendable {
     case readOnly
     case readWrite
-    /// Made anew, and emptied if it was there.
+    /// Creates the file, or truncates an existing one.
     case create
 }
 
-/// One open file; closed when the last reference to it goes.
+/// An open file, closed when its last reference is released.
 package protocol File: AnyObject, Sendable {
-    /// What tells it from another file of its name; `nil` where that can't be told.
+    /// `nil` if the file system cannot identify files.
     var identity: FileIdentity? { get }
     func size() throws(FileError) -> Int
     /// Reads until `buffer` is full or the file ends; returns the bytes read.
     func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) throws(FileError) -> Int
-    /// Reads like `read`, if all of it is in memory; `nil` when it would have to wait for the disk.
+    /// Reads like `read` if all bytes are in the page cache; returns `nil` otherwise.
     func readCached(
         into buffer: UnsafeMutableRawBufferPointer, at position: Int
     ) throws(FileError) -> Int?
-    /// Tells that these bytes will be wanted soon; doesn't wait for them.
+    /// Starts reading `range` into the page cache, without waiting.
     func prefetch(_ range: Range<Int>)
     /// Writes all of `bytes`; if it throws, any part of them may have been written.
     func write(_ bytes: UnsafeRawBufferPointer, at position: Int) throws(FileError)
-    /// Cuts the file, or lets it grow by zeros; room that was set aside behind its end is given back.
+    /// Truncates or zero-extends the file, and releases space reserved past its end.
     func truncate(to size: Int) throws(FileError)
-    /// Sets room on the disk aside for what is to be written there; the file does not grow by it.
-    ///
-    /// Where that can't be done nothing happens: it is a matter of speed.
+    /// Preallocates disk space without changing the file size; a best-effort optimization.
     func reserve(_ range: Range<Int>)
-    /// Lets the file take up `size` bytes of the disk without writing them.
+    /// Allocates `size` bytes on disk without writing them.
     ///
-    /// Where that can't be done nothing happens; it throws where there is no room.
+    /// Does nothing where unsupported, and throws if the disk is full.
     func allocate(_ size: Int) throws(FileError)
-    /// Has the disk begin to write these bytes, and if `waits` waits until it has taken them.
+    /// Starts writeback of `range`, and waits for it if `waits`.
     ///
-    /// Nothing is durable by that. But what is written a piece at a time does not fill the disk's queue, in which
-    /// others' bytes would wait behind it. A failure is one of `syncData`, which may not be told of it any more.
+    /// This makes nothing durable, but writing in chunks keeps the disk's queue short for other writers. An error
+    /// counts as a failed sync, because `syncData` may not report it again.
     func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError)
-    /// Makes the file's bytes durable, and its size so far as they depend on it.
+    /// Makes the file's data durable, with the metadata needed to read it (`fdatasync`).
     func syncData() throws(FileError)
-    /// Makes the file durable with all that is known about it.
+    /// Makes the file's data and metadata durable (`fsync`).
     func sync() throws(FileError)
-    /// Lets go of what is kept in memory of the file and not waiting to be written, so that the next
-    /// read says what is on the disk.
+    /// Drops the file's clean pages from the page cache, so that the next read comes from the disk.
     func dropCache()
 }
 
 extension FileSystem {
-    /// Each file has to be synced.
     package func syncFileSystem(_ path: String) throws(FileError) -> Bool { false }
 }
 
 extension File {
     package var identity: FileIdentity? { nil }
 
-    /// No room is set aside.
     package func reserve(_ range: Range<Int>) {}
 
-    /// It takes up nothing.
     package func allocate(_ size: Int) throws(FileError) {}
 
-    /// All is written when it is synced.
     package func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError) {}
 
-    /// Nothing is kept in memory.
     package func dropCache() {}
 
-    /// Nothing is known to have to wait.
     package func readCached(
         into buffer: UnsafeMutableRawBufferPointer, at position: Int
     ) throws(FileError) -> Int? {
@@ -135,7 +126,7 @@ extension File {
     package func prefetch(_ range: Range<Int>) {}
 }
 
-/// A lock on a file; released by `unlock`, by the last reference, and by the end of the process.
+/// A file lock, released by `unlock`, deallocation or process exit.
 package protocol FileLock: AnyObject, Sendable {
     func unlock()
 }
@@ -172,31 +163,28 @@ package struct FileError: Error, Hashable, Sendable {
         operations.contains { $0.rawValue == operation }
     }
 
-    /// Whether the file is gone, or another has its name.
+    /// Whether the file was removed or replaced.
     var isOfLostFile: Bool { code == ENOENT || code == ESTALE }
-    /// Whether something could not be written or changed, and that is not because this one file is gone.
+    /// Whether a modification failed for a reason other than a missing file.
     package var isFailedWrite: Bool {
         if code == EROFS { return true }
         return !isOfLostFile
             && isOne(of: .write, .truncate, .rename, .remove, .createDirectory)
     }
-    /// Whether a file that exists could not be read.
-    ///
-    /// That says nothing about its bytes, and a retry may succeed.
+    /// Whether an existing file could not be read, which implies no corruption and may be transient.
     var isUnreadable: Bool {
         isOne(of: .read, .open, .stat, .list) && isOfOneDisk && !isOfLostFile
             && ![ENOTDIR, EISDIR, ELOOP, EROFS].contains(code)
     }
-    /// Whether the process, or the system, has as many files open as it may: that passes.
+    /// Whether the process or system is out of file descriptors, which is transient.
     package var isOutOfDescriptors: Bool { code == EMFILE || code == ENFILE }
 
-    /// Whether it may succeed once there is space again.
+    /// Whether the disk is full or a quota is exceeded.
     package var isOutOfSpace: Bool { code == ENOSPC || code == EDQUOT }
 
-    /// Whether what was thought to be written may be lost, which no later sync would tell.
+    /// Whether written data may have been lost, which no later sync would report.
     ///
-    /// A full disk that has no room for a file which is only being made says nothing of the others, and what
-    /// somebody has removed was not lost by the disk.
+    /// Excludes a removed file, and a full disk while syncing a temporary file: neither affects other files.
     package var isFailedSync: Bool {
         (isOne(of: .syncFileSystem) || operation.hasPrefix(Operation.sync.rawValue))
             && code != ENOENT
@@ -211,12 +199,12 @@ extension FileError: CustomStringConvertible {
 }
 
 extension FileSystem where Self == LocalFileSystem {
-    /// This machine's disks.
+    /// The local file system.
     package static var local: LocalFileSystem { LocalFileSystem() }
 }
 
 extension FileSystem {
-    /// The bytes of a small file; `nil` when there is none, or it is larger than `limit`.
+    /// Returns the contents of a small file, or `nil` if it is missing or larger than `limit`.
     package func readFile(_ path: String, limit: Int = 64 << 20) throws(FileError) -> [UInt8]? {
         guard let size = try size(of: path), size <= limit else { return nil }
         let file = try open(path, .readOnly)
@@ -226,9 +214,9 @@ extension FileSystem {
         return bytes
     }
 
-    /// Replaces the file by one of these bytes; readers, and a restart, see the old or the new.
+    /// Replaces a file atomically and durably.
     ///
-    /// The new one is durable when this returns.
+    /// S7: write, fsync, rename, directory fsync. Readers and a restart see either the old or the new file.
     package func replaceFile(
         _ name: String, in directory: String, with bytes: [UInt8]
     ) throws(FileError) {
@@ -245,7 +233,7 @@ extension FileSystem {
         try syncDirectory(directory)
     }
 
-    /// Makes the directory and those above it, each durable in the one above.
+    /// Creates the directory and its parents, durably.
     package func makeDirectories(_ path: String) throws(FileError) {
         if try isDirectory(path) { return }
         let parent = parentDirectory(of: path)
@@ -254,7 +242,7 @@ extension FileSystem {
         try syncDirectory(parent)
     }
 
-    /// Removes a directory with the files in it.
+    /// Removes a directory and its contents.
     package func removeRecursively(_ path: String) throws(FileError) {
         for name in try contents(of: path) {
             let entry = "\(path)/\(name)"
@@ -269,7 +257,6 @@ extension FileSystem {
 
 }
 
-/// The directory that `path` is in.
 func parentDirectory(of path: String) -> String {
     var path = path[...]
     while path.count > 1, path.last == "/" { path.removeLast() }
@@ -288,7 +275,7 @@ extension File {
         }.get()
     }
 
-    /// Whether nothing but zeros follows from `position` on.
+    /// Whether all bytes from `position` on are zero.
     func hasOnlyZeros(from position: Int) throws(FileError) -> Bool {
         var position = position
         var window = [UInt8](repeating: 0, count: 1 << 16)

@@ -1,21 +1,21 @@
 package import Essentials
 
-/// What syncing costs on one disk lately, and what is therefore done when several logs wait.
+/// Recent sync latencies of one disk, used to choose between per-log syncs and one volume sync.
 ///
-/// One sync of the whole file system may cost hardly more than that of one file, and covers every log.
-/// But it waits for all that anyone has written to the file system, so that only the clock tells.
+/// A volume sync may cost little more than one file's and covers every log. But it also waits for all other writes to
+/// the file system, so only measurement shows which is faster.
 package struct FlushCosts {
-    /// How many logs are synced at a time when each is synced on its own.
+    /// The number of per-log syncs that run in parallel.
     private let threads: Int
-    /// What one log takes on its own; `nil` while none was synced.
+    /// The latency of a per-log sync; `nil` before the first.
     package private(set) var alone: Duration?
-    /// What all take together, by the logarithm of how many waited.
+    /// The latency of a volume sync, indexed by the logarithm of the number of logs.
     private var together: [Duration?] = Array(repeating: nil, count: 24)
-    /// When a sync of all together is tried again although the last one took longer.
+    /// When a volume sync is retried although the last one was slower.
     private var nextTry = MonotonicTime.zero
     private var patience = minPatience
 
-    /// Fewer logs than this are always synced one by one: that is quick, and waits for nobody else's bytes.
+    /// Fewer logs are always synced individually, which is fast and independent of other writers.
     private var minTogether: Int { max(4, threads + 1) }
     private static let minPatience = Duration.seconds(1)
     private static let maxPatience = Duration.seconds(64)
@@ -26,10 +26,9 @@ package struct FlushCosts {
         self.threads = max(1, threads)
     }
 
-    /// Whether `count` logs are better synced together.
+    /// Whether a volume sync is expected to be faster for `count` logs.
     ///
-    /// - Parameter besideMuch: whether much is being written to other logs. All that would be waited for, so that only
-    ///   very many logs are worth it.
+    /// - Parameter duringBulkWrites: whether large writes to other logs are in progress, which a volume sync waits for.
     package func prefersTogether(
         _ count: Int, besideMuch: Bool = false, at now: MonotonicTime
     ) -> Bool {
@@ -39,10 +38,9 @@ package struct FlushCosts {
         return estimate <= expected || now >= nextTry
     }
 
-    /// How long logs wait for a sync of all together before they are synced on their own.
+    /// Returns how long logs wait for a volume sync before they are synced individually.
     ///
-    /// This goes by what it takes to sync them one by one, and not by earlier syncs of all together, which
-    /// may have waited for others' bytes. It is never long enough for a client to notice.
+    /// The limit derives from per-log latency, because earlier volume syncs may have waited for other writers.
     package func limit(_ count: Int) -> Duration {
         min(Self.maxWait, max(Self.minWait, (expectedAlone(count) ?? .zero) * 2))
     }
@@ -53,7 +51,7 @@ package struct FlushCosts {
 
     package mutating func noteTogether(_ count: Int, _ time: Duration, at now: MonotonicTime) {
         let bucket = Self.bucket(count)
-        // A quick sync says more of the disk than one that had to wait for others' bytes.
+        // A fast sync says more about the disk than one that waited for other writers.
         together[bucket] = min(time, Self.mixed(together[bucket], time))
         if expectedAlone(count).map({ time <= $0 }) ?? true {
             patience = Self.minPatience
@@ -68,7 +66,7 @@ package struct FlushCosts {
         alone.map { $0 * ((count + threads - 1) / threads) }
     }
 
-    /// What so many cost, or so few that it can't be less for more; `nil` if that is not known.
+    /// Returns the volume sync latency for `count` logs or the nearest smaller count, or `nil` if unknown.
     private func estimate(_ count: Int) -> Duration? {
         let bucket = Self.bucket(count)
         return together[bucket] ?? together[..<bucket].last { $0 != nil } ?? nil

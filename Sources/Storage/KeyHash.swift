@@ -1,13 +1,12 @@
-/// 128 bits that stand for a key.
+/// A 128-bit hash of a record key.
 package struct KeyHash: Hashable {
     package var low: UInt64
     package var high: UInt64
 }
 
-/// SipHash-2-4 with 128 bits of output (Aumasson and Bernstein, 2012).
+/// SipHash-2-4 with 128-bit output (Aumasson and Bernstein, 2012).
 ///
-/// With a secret of its own for each use, nobody can choose keys that collide; by chance two among
-/// 2^32 keys do with a likelihood of 2^-65.
+/// A random secret per use prevents chosen collisions. The chance of a collision among 2^32 keys is 2^-65.
 package struct KeyHasher {
     private let first: UInt64
     private let second: UInt64

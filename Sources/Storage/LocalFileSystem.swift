@@ -1,6 +1,6 @@
 import Glibc
 
-// Linux has these calls, but Swift's module of the C library leaves them out.
+// Swift's Glibc module omits these Linux calls.
 @_silgen_name("fallocate")
 private func fallocate(_ file: Int32, _ mode: Int32, _ start: off_t, _ length: off_t) -> Int32
 
@@ -9,7 +9,7 @@ private func sync_file_range(
     _ file: Int32, _ start: off_t, _ length: off_t, _ flags: UInt32
 ) -> Int32
 
-/// This machine's file systems, by system calls.
+/// The local file system, accessed through system calls.
 package struct LocalFileSystem: FileSystem {
     package init() {}
 
@@ -113,7 +113,7 @@ package struct LocalFileSystem: FileSystem {
         }
         let block = Int(clamping: figures.f_frsize)
         let free = Int(clamping: figures.f_bavail).multipliedReportingOverflow(by: block)
-        // As `df` counts: some of what is free may be kept for the superuser.
+        // As in `df`: blocks reserved for the superuser are excluded.
         let used = Int(clamping: figures.f_blocks) - Int(clamping: figures.f_bfree)
         let total = (max(0, used) + Int(clamping: figures.f_bavail))
             .multipliedReportingOverflow(by: block)
@@ -147,7 +147,7 @@ package struct LocalFileSystem: FileSystem {
     }
 }
 
-/// Repeats `body` while it is interrupted.
+/// Retries `body` on EINTR.
 @discardableResult
 private func call<T: SignedInteger>(
     _ operation: FileError.Operation, _ path: String, _ body: () -> T
@@ -160,7 +160,7 @@ private func call<T: SignedInteger>(
     }
 }
 
-/// `preadv2`, which Swift's view of the C library leaves out.
+/// `preadv2`, which Swift's Glibc module omits.
 private enum CachedRead {
     typealias Function =
         @convention(c) (
@@ -192,7 +192,7 @@ private final class LocalFile: File {
     var identity: FileIdentity? {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { return nil }
-        // FS_IOC_GETVERSION; where that is unknown, the number has to do.
+        // FS_IOC_GETVERSION; where unsupported, the inode number alone identifies the file.
         var generation: Int = 0
         if ioctl(descriptor, 0x8008_7601, &generation) != 0 { generation = 0 }
         return FileIdentity(
@@ -234,7 +234,7 @@ private final class LocalFile: File {
             if count < 0 {
                 switch errno {
                 case EINTR: continue
-                // The bytes are not in memory, or the file system can't tell, which counts as the same.
+                // The bytes are not cached, or the file system cannot tell.
                 case EAGAIN, EOPNOTSUPP, ENOSYS, EINVAL: return nil
                 case let code: throw FileError(.read, path, code: code)
                 }
@@ -290,7 +290,7 @@ private final class LocalFile: File {
         while sync_file_range(descriptor, off_t(range.lowerBound), off_t(range.count), flags) != 0 {
             switch errno {
             case EINTR: continue
-            // Where there is no such call, the sync writes all at once.
+            // Where unsupported, the sync writes everything at once.
             case ENOSYS, EOPNOTSUPP, EINVAL, ESPIPE: return
             case let code: throw FileError(.sync, path, code: code)
             }
@@ -306,13 +306,13 @@ private final class LocalFile: File {
     }
 
     func dropCache() {
-        // Some file systems can't do that, and the next read may then come from memory.
+        // Some file systems ignore this, and the next read may then come from the cache.
         _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 }
 
 private final class LocalFileLock: FileLock, @unchecked Sendable {
-    // Closed once: whoever unlocks also owns the only reference, or goes through `deinit`.
+    // Sendable: only the owner of the sole reference, or `deinit`, unlocks.
     private var descriptor: Int32
 
     init(descriptor: Int32) {

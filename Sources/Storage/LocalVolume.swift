@@ -1,14 +1,13 @@
 import Glibc
 
-// Linux has these calls, but Swift's module of the C library leaves them out.
+// Swift's Glibc module omits these Linux calls.
 @_silgen_name("syncfs")
 private func syncfs(_ descriptor: Int32) -> Int32
-/// `status` has room for a `struct statfs`, of 120 bytes on 64-bit systems.
+/// `status` must hold a `struct statfs`, 120 bytes on 64-bit systems.
 @_silgen_name("fstatfs")
 private func fstatfs(_ descriptor: Int32, _ status: UnsafeMutablePointer<Int>) -> Int32
 
-/// One of this machine's file systems, by a descriptor of a directory that stays open: the kernel
-/// reports through it what failed since it was opened.
+/// A local file system, held through an open directory on which the kernel reports all later writeback errors.
 package final class LocalVolume: Volume {
     private let descriptor: Int32
     private let path: String
@@ -19,7 +18,7 @@ package final class LocalVolume: Volume {
         let descriptor = Glibc.open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError(.open, directory, code: errno) }
         var status = stat()
-        // The first number in it says what kind of file system it is.
+        // The first field is the file system type.
         var kind = [Int](repeating: 0, count: 64)
         guard fstatfs(descriptor, &kind) == 0, Self.fileSystems.contains(kind[0]),
             Self.reportsErrors(release: Self.release, isExt: kind[0] == Self.ext4),
@@ -38,13 +37,12 @@ package final class LocalVolume: Volume {
     }
 
     package func sync() throws(FileError) {
-        // Every failure counts, an interruption too: a second call would not be told of the same error.
+        // Even EINTR is a failure, because a retry would not report the same error again.
         guard syncfs(descriptor) == 0 else {
             throw FileError(.syncFileSystem, path, code: errno)
         }
-        // Without a journal ext4 empties the disk's own cache first, and then writes what it knows of
-        // files: sizes and places. The directory's sync empties it once more, and any file system that
-        // could not write its journal says so here.
+        // Without a journal, ext4 flushes the disk cache before it writes file metadata. Syncing the directory flushes
+        // it again, and reports a failed journal write on any file system.
         guard fsync(descriptor) == 0 else {
             throw FileError(.syncFileSystem, path, code: errno)
         }
@@ -55,12 +53,11 @@ package final class LocalVolume: Volume {
         return stat(directory, &status) == 0 && status.st_dev == device
     }
 
-    /// ext2 to ext4, XFS and Btrfs.
+    /// The magic numbers of ext2 to ext4, XFS and Btrfs.
     ///
-    /// Others need not pass on what the file system below them says (overlayfs), or ask it at all
-    /// (FUSE).
+    /// Others may not propagate errors from the underlying file system (overlayfs), or not sync it at all (FUSE).
     private static let fileSystems: Set<Int> = [ext4, 0x5846_5342, 0x9123_683e]
-    /// The same number stands for ext2 and ext3.
+    /// Shared with ext2 and ext3.
     private static let ext4 = 0xef53
 
     private static let release: String = {
@@ -71,10 +68,10 @@ package final class LocalVolume: Volume {
         }
     }()
 
-    /// Since Linux 5.8 `syncfs` tells what could not be written; before, only that it was tried.
+    /// Whether `syncfs` reports errors on this kernel release.
     ///
-    /// Until 5.17 it doesn't pass on what the file system itself says; what matters of that the sync of
-    /// the directory tells on ext2 to ext4.
+    /// It reports writeback errors since Linux 5.8, and the file system's own errors since 5.17. On ext2 to ext4 the
+    /// directory sync reports those that matter.
     package static func reportsErrors(release: String, isExt: Bool) -> Bool {
         let numbers = release.split { !$0.isNumber }.prefix(2).compactMap { Int($0) }
         guard numbers.count == 2 else { return false }

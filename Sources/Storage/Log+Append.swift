@@ -3,12 +3,9 @@ package import NIOCore
 package import Records
 
 extension Log {
-    /// Appends what a client sent, stamped with offsets and the leader's epoch.
+    /// Appends a client's batches, assigning offsets and the leader epoch, and returns their offsets.
     ///
-    /// - Parameters:
-    ///   - batches: what `RecordBatches.validateForAppend` has checked.
-    ///   - headers: what that returned.
-    /// - Returns: the records' offsets.
+    /// `batches` must have passed `RecordBatches.validateForAppend`, which returns `headers`.
     @discardableResult
     package func appendAsLeader(
         _ batches: ByteBuffer, headers: [RecordBatchHeader], leaderEpoch: LeaderEpoch
@@ -37,10 +34,10 @@ extension Log {
         return range
     }
 
-    /// Appends what a leader sent, after checking that it is whole and follows on the log.
+    /// Validates and appends batches fetched from the leader, and returns their offsets.
     ///
-    /// - Parameter limit: the epoch that is followed; no batch may be of a newer one.
-    /// - Returns: the records' offsets.
+    /// P10: CRC, length and continuity are checked, epochs never fall, and no batch may be newer than `limit`, the
+    /// epoch that the replica follows.
     @discardableResult
     package func appendAsFollower(
         _ batches: ByteBuffer, leaderEpoch limit: LeaderEpoch? = nil
@@ -53,12 +50,12 @@ extension Log {
             throw .refused(error)
         }
         guard let first = headers.first else { throw .refused(.noBatches) }
-        // A log that starts where its leader's does may start within a batch.
+        // A log restarted at its leader's log start offset may start within a batch.
         let startsWithin =
             logStartOffset == logEndOffset && first.baseOffset < logEndOffset
             && first.nextOffset > logEndOffset
         var next = startsWithin ? first.baseOffset : logEndOffset
-        // An empty epoch of our own, that of a leader which never appended, does not count.
+        // Ignore a local empty epoch, from a leadership without appends.
         var epoch = lastBatchEpoch
         for header in headers {
             guard header.baseOffset == next else {
@@ -77,13 +74,12 @@ extension Log {
             startsWithin
             ? try appendFromWithin(batches, headers, from: first.baseOffset)
             : try appendAbove(batches, headers, firstEpoch: first.leaderEpoch)
-        // These bytes are part of an answer with other partitions' batches, all of which would be kept in
-        // memory.
+        // Caching these bytes would retain the whole fetch response, with other partitions' batches.
         recent.removeAll()
         return range
     }
 
-    /// Appends at the log end; an epoch that has no records, and is newer, makes way.
+    /// Appends at the log end, dropping a newer empty epoch if there is one.
     private func appendAbove(
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], firstEpoch: LeaderEpoch
     ) throws(LogError) -> Range<Offset> {
@@ -99,26 +95,24 @@ extension Log {
         }
     }
 
-    /// Appends to a log without records what starts at `base`, below the log start.
+    /// Appends to an empty log a batch that starts at `base`, below the log start offset.
     ///
-    /// A segment starts where its first batch does, so that there has to be another one. The empty one
-    /// remains until the batches are in that: on failure the log is as it was, and after a crash
-    /// recovery finds one or the other, whichever is there.
+    /// A segment starts at its first batch, so this needs a new one. The empty segment is kept until the batches are
+    /// written, so that a failure leaves the log unchanged and recovery finds one of the two.
     private func appendFromWithin(
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], from base: Offset
     ) throws(LogError) -> Range<Offset> {
         let start = logStartOffset
         if segments.count > 1 || active.baseOffset != start || active.size > 0 {
-            // What is still there of the records below the log start would get in the way.
+            // Remove what is left of the records below the log start.
             try truncateFully(andStartAt: start)
         }
-        // First: a segment that is still to be removed may have the new one's name, which would be removed
-        // with it.
+        // Finish pending removals first: a retired segment may have the new segment's name.
         try health.watch { () throws(FileError) in
             _ = try files.renameRetired()
             try files.resolveSwap()
         }
-        // As before a truncation, since the new records lie below what was noted to be durable.
+        // As for a truncation, because the new records are below the checkpointed recovery point.
         try store?.setLogStart(folder, to: start)
         try store?.willTruncate(folder, to: 0, generation: generation + 1)
         compactedTo = nil
@@ -167,7 +161,7 @@ extension Log {
             var start = 0
             var position = batches.readerIndex
             while start < headers.count {
-                // At least one batch, and as many more as the segment has room for.
+                // At least one batch, and as many more as fit in the segment.
                 try rollIfFull(for: headers[start])
                 var end = start
                 var bytes = 0
@@ -210,7 +204,7 @@ extension Log {
         }
     }
 
-    /// Takes back the part of an append that went well before the rest failed.
+    /// Rolls back a partly written append (S8: appends fail whole).
     private func undoAppend(
         _ failure: LogError, segmentCount: Int, _ started: Segment,
         _ mark: (size: Int, index: SegmentIndex.Mark)
@@ -229,7 +223,7 @@ extension Log {
 
     // MARK: Segments
 
-    /// Closes the segment that is written, unless it is empty, and starts the next.
+    /// Rolls a new segment, unless the active one is empty.
     package func roll() throws(LogError) {
         try checkWritable()
         guard active.size > 0 else { return }
@@ -245,12 +239,12 @@ extension Log {
     private func startSegment(at base: Offset) throws(LogError) {
         let full = active
         if full.wasCutBack {
-            // Once there is a later segment, recovery may not look for what a power failure leaves behind
-            // this one's last batch.
+            // Once a later segment exists, recovery may not check for rolled-back bytes that a power loss restores
+            // here.
             try health.watch { () throws(FileError) in try full.syncCutBack() }
         }
         let next = try io { () throws(FileError) in
-            // First: a segment that another one follows holds nothing but batches, durably with the next flush.
+            // Trim first: a sealed segment holds only batches. The next flush makes that durable.
             try full.giveBackReserve()
             return try Segment.create(
                 baseOffset: base, directory: directory, fileSystem: fileSystem,
@@ -259,13 +253,13 @@ extension Log {
         full.writeIndex()
         segments.append(next)
         noteRead(full)
-        // The new file counts once its directory entry is durable, with the next flush.
+        // S7: a new segment counts only once its directory entry is durable, which the next flush ensures.
         directoryChanges.made += 1
     }
 
-    /// Whether a batch still belongs in the segment, when `bytes` have been added to it.
+    /// Whether a batch fits in the active segment after `bytes` more have been added.
     ///
-    /// - Parameter first: the batch that the segment begins with if it is still empty.
+    /// - Parameter first: the segment's first batch, if the segment is still empty.
     private func fits(
         _ header: RecordBatchHeader, after bytes: Int, first: RecordBatchHeader?
     ) -> Bool {
@@ -276,10 +270,9 @@ extension Log {
             && !isTooYoung(header, for: active.firstTimestamp ?? first?.maxTimestamp)
     }
 
-    /// Whether a batch is too much younger than the first in the segment.
+    /// Whether a batch is more than `segment.ms` newer than the segment's first.
     ///
-    /// The batches' timestamps decide this, and no clock, so that the segments of every replica end at the
-    /// same batches.
+    /// Uses batch timestamps and no clock, so that all replicas roll at the same batches.
     private func isTooYoung(_ header: RecordBatchHeader, for first: Int64?) -> Bool {
         guard let age = config.segmentAge, let first, first >= 0, header.maxTimestamp > first else {
             return false

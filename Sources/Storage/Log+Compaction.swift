@@ -1,27 +1,25 @@
 package import Essentials
 
-/// Compaction: another thread decides and writes, and the log takes over what comes of that.
+/// Compaction, which runs on another thread and installs its results in the log.
 ///
-/// `survey`, then on any thread a `LogCompaction`; each segment that it makes comes back here, to
-/// `install`, and goes on to `CompactedSegment.concludeSwap` on any thread; in the end `compacted`.
+/// The steps are `compactionSnapshot`; a `LogCompaction` on any thread; for each segment that it writes, `install` and
+/// then `CompactedSegment.concludeSwap` on any thread; and finally `compacted`.
 ///
-/// A compacted log has no gaps: where whole batches were removed, a batch without records stands for
-/// their offsets (`RecordBatches.placeholder`), one for each leader epoch. So bytes that are missing are
-/// noticed in such a log as in any other, by recovery, by followers and by readers; and where epochs
-/// begin can still be told from the batches alone.
+/// A compacted log has no gaps: removed batches are replaced by one empty batch per leader epoch
+/// (`RecordBatches.placeholder`). Recovery, followers and readers therefore detect missing bytes as in any log, and
+/// epochs can still be derived from the batches.
 ///
-/// Replicas are compacted one by one, so that below the high watermark they may differ in what is left
-/// of a key's older records, and in nothing else.
+/// Replicas compact independently, so below the high watermark they may differ only in superseded records.
 extension Log {
-    /// What there is to compact in the log, and all that a compaction has to know.
+    /// Returns the state that a compaction needs.
     ///
     /// - Parameters:
-    ///   - limit: everything below is committed, and in no transaction that is still open.
-    ///   - committedEnd: everything below is committed.
+    ///   - limit: the last stable offset.
+    ///   - committedEnd: the high watermark.
     package func compactionSurvey(
         below limit: Offset, committedEnd: Offset? = nil
     ) -> CompactionSurvey {
-        // A record may only be removed for the sake of a later one that is durable.
+        // S9: a key's last value is kept. A record may be removed only in favor of a later one that is durable.
         let limit = min(limit, durableOffset)
         let committedEnd = max(limit, min(committedEnd ?? limit, durableOffset))
         let items = segments.enumerated().map { index, segment in
@@ -45,8 +43,7 @@ extension Log {
         return max(compactedTo, logStartOffset)
     }
 
-    /// Closes the segment that is written if its first record is so old that it may not wait for more to
-    /// be compacted; otherwise a topic where nothing happens would never be.
+    /// Rolls the active segment if its first record is overdue, so that an idle topic is compacted too.
     ///
     /// - Parameter now: milliseconds since 1970.
     package func rollForCompaction(_ policy: CompactionPolicy, now: Int64) throws(LogError) {
@@ -57,22 +54,21 @@ extension Log {
         try roll()
     }
 
-    /// Whether what a survey says may not be true any more, for other reasons than compaction.
+    /// Whether something other than compaction has invalidated the snapshot.
     package func isOutdated(_ survey: CompactionSurvey) -> Bool {
         refusal != nil || survey.generation != generation || survey.start != logStartOffset
     }
 
-    /// Lets the log read from `compacted` in place of the segments that it was made of.
+    /// Replaces the source segments with `compacted`.
     ///
-    /// - Returns: the segments that the log has no more, for `RetiredSegments.remove` when `concludeSwap`
-    ///   has renamed them; `nil` if the log has changed since, and `compacted` is of no use.
+    /// - Returns: the replaced segments, to be removed after `concludeSwap`; `nil` if the log has changed since.
     package func install(_ compacted: CompactedSegment) throws(LogError) -> RetiredSegments? {
         guard refusal == nil, compacted.generation == generation,
             let first = segments.firstIndex(where: { $0.baseOffset == compacted.baseOffset }),
             first + compacted.sources.count < segments.count
         else { return nil }
         let old = segments[first..<(first + compacted.sources.count)]
-        // Retention may have taken some of them.
+        // Retention may have removed some of the sources.
         guard
             zip(old, compacted.sources).allSatisfy({
                 $0.baseOffset == $1.baseOffset && $0.size == $1.size
@@ -86,7 +82,7 @@ extension Log {
         do throws(FileError) {
             guard try files.installSwap(compacted.name) else { return nil }
         } catch {
-            // Otherwise nobody can tell which of the two has the name now.
+            // After any other error it is unknown which of the two files has the segment's name.
             guard error.isOutOfSpace else { throw goOffline(.io(error)) }
             throw .io(error)
         }
@@ -98,19 +94,19 @@ extension Log {
         noteRead(segment)
         recent.forget(below: compacted.endOffset)
         files.retire(retired.names)
-        // Nothing is wrong with the log without it, and a start after a crash makes it anew.
+        // A failure is harmless, and recovery rebuilds the index.
         try? producers.transactions.forget(markers: compacted.removedMarkers)
         return retired
     }
 
-    /// Takes note that all below `offset` is compacted; `ended` was noted with `LogCompaction.finish`.
+    /// Advances the first dirty offset, which `LogCompaction.finish` has checkpointed.
     package func compacted(to offset: Offset, _ survey: CompactionSurvey) {
         guard survey.generation == generation else { return }
         compactedTo = offset
     }
 }
 
-/// A segment that takes the place of others; no log knows of it yet.
+/// A compacted segment that is not yet installed in its log.
 package struct CompactedSegment: Sendable {
     struct Source: Sendable {
         let baseOffset: Offset
@@ -133,10 +129,9 @@ package struct CompactedSegment: Sendable {
     var baseOffset: Offset { index.baseOffset }
     var name: SegmentName { SegmentName(baseOffset) }
 
-    /// Ends what `Log.install` began, or calls it off if that was not done; on any thread, and blocking.
+    /// Completes the swap that `Log.install` started, or cancels it if not installed; blocks, on any thread.
     package func concludeSwap() throws(LogError) {
-        // After a failed sync nobody knows which of the files are on the disk: all of them stay until the
-        // next start.
+        // After a failed sync it is unknown which files are on disk, so all of them stay until the next start.
         try health.check()
         let segment = Segment(
             baseOffset: baseOffset, directory: directory, size: size, durableSize: size,

@@ -1,24 +1,23 @@
 package import Essentials
 import Records
 
-/// Logs whose records are found damaged after they were opened.
+/// Handling of corruption found after a log was opened.
 extension Log {
-    /// Takes the log out of use, durably: it takes no records, and is checked from its start when it is
-    /// next opened.
+    /// Durably marks the log as corrupt from `offset` on (S4).
     ///
-    /// - Parameter offset: all below is good.
+    /// The log then rejects appends, and is checked from its start when it is next opened.
     package func markDamaged(at offset: Offset) throws(LogError) {
         try checkMayTruncate()
         let isMarked = refusal != nil
         refusal = .damaged(at: offset)
-        // A crash while the marker is written again would leave it empty.
+        // A crash while the marker is rewritten would leave it empty.
         guard !isMarked else { return }
         try health.watch { () throws(FileError) in
             try DamageMarker(logEndOffset: logEndOffset).write(in: directory, fileSystem)
         }
     }
 
-    /// Takes the log into use again: all of it was looked through, and nothing is wrong.
+    /// Returns the log to service after a full check has found no corruption.
     package func markSound() throws(LogError) {
         guard case .damaged? = refusal else { return }
         try health.watch { () throws(FileError) in
@@ -27,11 +26,10 @@ extension Log {
         refusal = nil
     }
 
-    /// Makes a search for where reading can go on behind the batch with the record at `offset`, which is
-    /// damaged; to be performed on any thread.
+    /// Returns a search, for any thread, for the offset after the corrupt batch that contains `offset`.
     ///
-    /// Behind a batch that does not even tell where it ends, that is where the next segment starts. The search
-    /// returns `nil` if a read fails, which must not make good records count as corrupt (S15).
+    /// If the batch's header is unusable, that is the start of the next segment. The search returns `nil` if a read
+    /// fails, which must not make valid records count as corrupt (S15).
     package func searchBehind(_ offset: Offset) -> @Sendable () -> Offset? {
         let index = segmentIndex(for: offset)
         let (path, size) = (segments[index].path, segments[index].size)
@@ -57,8 +55,7 @@ extension Log {
         offset > logStartOffset ? epochs.epoch(at: offset + -1) : .none
     }
 
-    /// Makes a damaged log one that takes appends, and ends where the damage starts; an empty one if
-    /// that is all that can be done.
+    /// Truncates a corrupt log at `offset`, or entirely if that fails, so that it accepts appends again.
     package func cutDamage(at offset: Offset) throws(LogError) {
         do throws(LogError) {
             guard offset >= logStartOffset else {
@@ -69,7 +66,7 @@ extension Log {
             switch error {
             case .io(let cause) where cause.isOutOfSpace: throw error
             case .io, .corruptBatch, .missingRecords, .unexpectedFile, .offsetOutOfRange:
-                // What lies below can't be read either.
+                // The records below are unreadable too.
                 try truncateFully(andStartAt: logStartOffset)
             default: throw error
             }

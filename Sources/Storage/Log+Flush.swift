@@ -1,15 +1,15 @@
 package import Essentials
 import Glibc
 
-/// What has to be synced so that a log is durable up to some offset; may be taken to any thread.
+/// The syncs that make a log durable up to some offset; may be performed on any thread.
 package struct FlushTicket: Sendable {
     struct Work: Sendable {
         let file: any File
         let segment: Offset
-        /// The bytes that are to become durable; all before them are.
+        /// The bytes to make durable; earlier bytes already are.
         let range: Range<Int>
 
-        /// Whether the file was cut to its size.
+        /// Whether the file was trimmed since its last sync.
         let isCut: Bool
 
         var size: Int { range.upperBound }
@@ -17,7 +17,7 @@ package struct FlushTicket: Sendable {
         func sync() throws(FileError) {
             if isCut { return try file.sync() }
             if range.count > FlushTicket.largeBytes {
-                // The next piece is begun before this one is waited for, so that the disk never idles.
+                // Start the next chunk before waiting for this one, so that the disk never idles.
                 for start in stride(from: range.lowerBound, to: size, by: FlushTicket.pieceBytes) {
                     let end = min(start + FlushTicket.pieceBytes, size)
                     let next = end..<min(end + FlushTicket.pieceBytes, size)
@@ -29,25 +29,25 @@ package struct FlushTicket: Sendable {
         }
     }
 
-    /// More than this is written a piece at a time, so that others' syncs need not wait for all of it.
+    /// Larger ranges are written in chunks, so that other syncs need not wait for all of it.
     private static let largeBytes = 1 << 20
     private static let pieceBytes = 1 << 20
 
-    /// How often the log had been truncated: the ticket says nothing about it after the next time.
+    /// The log's generation; a truncation invalidates the ticket.
     let generation: UInt64
-    /// What is durable once the ticket is performed.
+    /// The durable offset once the ticket is performed.
     package let end: Offset
     let folder: LogFolder
     let health: StorageHealth
     var work: [Work]
-    /// The changes to the folder that are durable once it is performed; `nil` if all are already.
+    /// The count of folder changes that the ticket makes durable; `nil` if all already are.
     var directoryChanges: UInt64?
-    /// The leader epochs, if what is written of them is out of date.
+    /// The leader epochs, if their file needs updating.
     var epochs: (bytes: [UInt8], version: UInt64)?
-    /// Why a file that has to be synced could not be opened; `nil` if all could.
+    /// The error from opening a file that must be synced, if any.
     var failure: FileError?
 
-    /// Whether so much is to be written that a sync of little should not wait for it.
+    /// Whether the flush is so large that small ones should not wait for it.
     package var isLarge: Bool { work.reduce(0) { $0 + $1.range.count } > Self.largeBytes }
 
     /// Whether there is nothing to sync.
@@ -55,10 +55,9 @@ package struct FlushTicket: Sendable {
         work.isEmpty && directoryChanges == nil && epochs == nil && failure == nil
     }
 
-    /// Syncs; blocks until that is done.
+    /// Performs the syncs, blocking.
     ///
-    /// - Throws: `LogError.offline` when anything failed. That is final: the whole log directory is
-    ///   taken offline, and no later flush succeeds. Only a folder that is gone concerns nothing but its log.
+    /// - Throws: `LogError.offline` on any failure except a missing folder, which affects only this log.
     package func perform() throws(LogError) {
         try health.check()
         do throws(FileError) {
@@ -66,26 +65,26 @@ package struct FlushTicket: Sendable {
             if let (bytes, version) = epochs {
                 try folder.writeEpochs(bytes, version: version)
             }
-            // A segment counts only once it can be found.
+            // S7: a segment counts only once its directory entry is durable.
             if directoryChanges != nil { try folder.sync() }
             for work in work { try work.sync() }
         } catch {
-            // Somebody has removed this log's folder, and only that.
+            // Only this log's folder was removed.
             if error.code == ENOENT { throw .io(error) }
+            // S6: a failed sync takes the log directory offline, so it is never retried as if it were good.
             health.fail("\(error)")
             try health.check()
         }
     }
 
-    /// Syncs for several logs of one directory together, in one sync of all that is on the volume, or
-    /// two; blocks until that is done.
+    /// Flushes several logs of one directory with one or two volume syncs, blocking.
     ///
     /// - Throws: as `perform`.
     package static func perform(
         _ tickets: [FlushTicket], on volume: any Volume
     ) throws(LogError) {
         for ticket in tickets { try ticket.health.check() }
-        // Someone may have put a partition's folder on another disk, by a link.
+        // A partition's folder may be a link to another disk.
         for ticket in tickets where !ticket.folder.isOn(volume) { try ticket.perform() }
         let tickets = tickets.filter { !$0.isEmpty && $0.folder.isOn(volume) }
         if tickets.isEmpty { return }
@@ -99,26 +98,26 @@ package struct FlushTicket: Sendable {
                         staged.append(ticket)
                     }
                 } catch {
-                    // A folder that is gone is noticed when its log is next used alone.
+                    // A missing folder is detected when its log is next used alone.
                     guard error.code == ENOENT else { throw error }
                 }
             }
             if !staged.isEmpty {
-                // What takes another file's place is durable before.
+                // S7: a replacement file is durable before it is renamed.
                 try volume.sync()
                 for ticket in staged { try ticket.folder.installEpochs() }
             }
             try volume.sync()
             for ticket in tickets { ticket.folder.noteSynced() }
         } catch {
-            // Nobody can tell which log's bytes are lost.
+            // It is unknown which log lost data.
             for ticket in tickets { ticket.health.fail("\(error)") }
         }
-        // Another thread may have been told of a loss that this one was not.
+        // The kernel may have reported an error to another thread instead.
         for ticket in tickets { try ticket.health.check() }
     }
 
-    /// Takes on what `older`, a ticket for the same log, asks for.
+    /// Adds the work of an older ticket for the same log.
     mutating func merge(_ older: FlushTicket) {
         let known = Set(work.map(\.segment))
         work = older.work.filter { !known.contains($0.segment) } + work
@@ -129,10 +128,9 @@ package struct FlushTicket: Sendable {
 }
 
 extension Log {
-    /// What there is to sync now.
+    /// Returns a ticket for the pending syncs, to be performed on another thread and passed to `completeFlush`.
     ///
-    /// Perform it on another thread, `LogFlusher` for one, and give it to `completeFlush` here.
-    /// - Parameter withEpochs: the file of the epochs is brought up to date even if that could wait.
+    /// - Parameter withEpochs: whether to update the epoch file even if that could wait.
     package func prepareFlush(withEpochs: Bool = false) -> FlushTicket {
         guard !isUnwritten else {
             return FlushTicket(
@@ -140,8 +138,8 @@ extension Log {
         }
         var work: [FlushTicket.Work] = []
         var failure: FileError?
-        // A truncation makes one segment durable, and says nothing of those before it.
-        // The segment before may have been closed since, and lacks nothing but that its end is durable.
+        // A truncation syncs only one segment, not those before it. The previous segment may also have been rolled
+        // since, and need its trimmed size synced.
         let first = max(0, segmentIndex(for: durableOffset) - 1)
         for segment in segments[first...] where !segment.isDurable {
             do throws(FileError) {
@@ -163,15 +161,15 @@ extension Log {
             failure: failure)
     }
 
-    /// Takes note that `ticket` was performed, and returns what is durable now.
+    /// Records that `ticket` was performed, and returns the durable offset.
     ///
-    /// A ticket from before a truncation changes nothing: its bytes may be gone.
+    /// A ticket from before a truncation is ignored, because its bytes may be gone.
     @discardableResult
     package func completeFlush(_ ticket: FlushTicket) -> Offset {
         guard ticket.generation == generation else { return durableOffset }
         for work in ticket.work {
             let index = segments.lastIndex { $0.baseOffset == work.segment }
-            // One that was compacted meanwhile is smaller, and durable.
+            // A segment that was compacted meanwhile is smaller, and durable.
             if let index, work.size <= segments[index].size {
                 segments[index].durableSize = max(segments[index].durableSize, work.size)
                 if work.isCut { segments[index].cutWasSynced() }
@@ -184,14 +182,16 @@ extension Log {
         return durableOffset
     }
 
-    /// Makes everything durable, and blocks until that is done: for shutting down, and for tests.
+    /// Flushes everything, blocking; for shutdown and tests.
     package func flush() throws(LogError) {
         let ticket = prepareFlush(withEpochs: true)
         try ticket.perform()
         completeFlush(ticket)
     }
 
-    /// What a `LogDirectory` should note of this log; `nil` while the log can't be relied on.
+    /// Returns the offsets to checkpoint, or `nil` while the log is unavailable.
+    ///
+    /// S5: recovery points never pass durable data, so both offsets are bounded by `durableOffset`.
     package func checkpoint(highWatermark: Offset) -> LogCheckpoint? {
         guard refusal == nil else { return nil }
         producers.states.forgetEndedTransactions(highWatermark: highWatermark)

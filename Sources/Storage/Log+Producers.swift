@@ -2,18 +2,16 @@ package import Essentials
 package import NIOCore
 package import Records
 
-/// Producers: what they may append, what they have appended, and which of their transactions are open.
+/// Idempotent and transactional producer state.
 extension Log {
-    /// What is known of the log's producers.
     package var producerStates: ProducerStates { producers.states }
 
-    /// Whether a start after a clean stop has to find out about producers.
+    /// Whether a start after a clean shutdown must load producer state.
     var hasProducers: Bool { !producers.isEmpty }
 
     // MARK: Leading
 
-    /// What a leader is to do with batches that a client sent; `appendAsLeader` takes those that follow
-    /// the duplicates.
+    /// Checks a client's batches against producer state, and identifies leading duplicates.
     package func admit(
         _ headers: [RecordBatchHeader], markersKeepEpoch: Bool = false
     ) throws(LogError) -> ProducerStates.Admission {
@@ -25,7 +23,7 @@ extension Log {
         }
     }
 
-    /// Appends as `appendAsLeader` does, without the first `count` batches, which are in the log already.
+    /// Appends as leader, skipping the first `count` batches, which are duplicates.
     package func appendAsLeader(
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], after count: Int,
         leaderEpoch: LeaderEpoch
@@ -39,17 +37,17 @@ extension Log {
             rest.slice(), headers: Array(headers.dropFirst(count)), leaderEpoch: leaderEpoch)
     }
 
-    /// What became of a marker.
+    /// The result of appending a transaction marker.
     package enum MarkerOutcome: Sendable, Hashable {
         case appended(Range<Offset>)
-        /// There was one like it before, somewhere below this offset.
+        /// An equivalent marker exists below this offset.
         case alreadyEnded(below: Offset)
     }
 
     /// Appends the marker that ends a producer's transaction in this log.
     ///
     /// - Parameters:
-    ///   - producerEpoch: the epoch that the producer goes on with, larger than the transaction's unless `keepsEpoch`.
+    ///   - producerEpoch: the producer's next epoch, larger than the transaction's unless `keepsEpoch`.
     ///   - timestamp: now, in milliseconds since 1970.
     package func appendMarker(
         _ marker: TransactionMarker, producerID: Int64, producerEpoch: Int16,
@@ -78,14 +76,13 @@ extension Log {
 
     // MARK: Transactions
 
-    /// The end of what readers of committed transactions may see: the high watermark, or where the oldest
-    /// transaction begins that is open, or whose marker is not committed.
+    /// Returns the high watermark, or the start of the oldest transaction without a committed marker if that is lower.
     package func lastStableOffset(highWatermark: Offset) -> Offset {
         producers.states.forgetEndedTransactions(highWatermark: highWatermark)
         return producers.states.lastStableOffset(highWatermark: highWatermark)
     }
 
-    /// The aborted transactions that may have records from `offset` on and below `end`.
+    /// Returns the aborted transactions that may have records in `offset..<end`.
     package func abortedTransactions(
         from offset: Offset, below end: Offset
     ) throws(LogError) -> [AbortedTransaction] {
@@ -99,8 +96,7 @@ extension Log {
         }
     }
 
-    /// Makes anew, from the batches, what was known of aborted transactions, as one of the files is
-    /// damaged; and what is known of producers, if there is more of that than the log has.
+    /// Rebuilds corrupt transaction indexes from the batches, and producer state if it is ahead of the log.
     private func rebuildTransactions() throws(LogError) {
         var rebuild = ProducerRebuild(
             segments: segments, logEnd: logEndOffset, compactedTo: compactedTo)
@@ -111,24 +107,24 @@ extension Log {
         guard var indexes else { return }
         indexes.alignFiles(found: producers.transactions.summaries.map(\.segment))
         producers.transactions = indexes
-        // The snapshots that spoke of that file are gone.
+        // The snapshots that referred to the corrupt file were removed.
         writeProducerSnapshot(at: logEndOffset)
     }
 
-    // MARK: Forgetting
+    // MARK: Expiry
 
-    /// Forgets producers that have been idle for long; see `ProducerStates.expire`.
+    /// Expires idle producers; see `ProducerStates.expire`.
     @discardableResult
     package func expireProducers(before cutoff: Int64, belowOffset limit: Offset) -> Int {
         guard refusal == nil else { return 0 }
         return producers.states.expire(before: cutoff, belowOffset: limit)
     }
 
-    // MARK: Keeping up
+    // MARK: Updates
 
-    /// Takes note of batches that have been appended.
+    /// Applies appended batches to producer state.
     ///
-    /// - Parameter firstNew: the first of the segments that were started for them.
+    /// - Parameter firstNew: the index of the first segment that was rolled for them.
     func noteProducers(
         _ batches: ByteBuffer, _ headers: [RecordBatchHeader], firstNew: Int
     ) {
@@ -153,9 +149,9 @@ extension Log {
         }
     }
 
-    /// Writes what is known of producers now, where the log ends, or ended before what was just appended.
+    /// Writes a snapshot of the current producer state at `offset`.
     ///
-    /// Also if that is nothing, so that a start after a crash need not look through older segments.
+    /// An empty state is written too, so that recovery need not scan older segments.
     func writeProducerSnapshot(at offset: Offset) {
         guard config.tracksProducers, offset > producers.snapshots.offsets.last ?? -1 else {
             return
@@ -168,14 +164,14 @@ extension Log {
                 transactions: producers.transactions.summaries))
     }
 
-    /// Leaves everything so that the next start finds it without looking at batches.
+    /// Persists producer state so that the next start need not read batches.
     func closeProducers() {
         guard config.tracksProducers, !producers.isEmpty else { return }
         producers.transactions.writeOutstanding()
         writeProducerSnapshot(at: logEndOffset)
     }
 
-    /// Goes back to what was known when the log ended where it does now, after a cut.
+    /// Rolls producer state back to the log end offset after a truncation (T4).
     func rebuildProducers() throws(LogError) {
         guard config.tracksProducers else { return }
         do throws(LogError) {
@@ -192,7 +188,7 @@ extension Log {
         producers.states = rebuild.states
     }
 
-    /// Nothing is left of the log; its snapshots are removed already.
+    /// Clears producer state after a full truncation, which has already removed the snapshots.
     func forgetProducers() {
         producers.transactions.removeAll(before: .max)
         producers.states.removeAll()

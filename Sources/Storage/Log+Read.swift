@@ -1,18 +1,18 @@
 package import Essentials
 package import NIOCore
 
-/// Reading.
+/// Reads.
 ///
-/// `read` and `offset(forTimestamp:below:)` wait for the disk; `readCached` and `findCached` answer
-/// from memory, or with a `ColdRead`, which is performed elsewhere and then handed to `resume`.
+/// `read` and `offset(forTimestamp:below:)` block on the disk. `readCached` and `findCached` return a result from
+/// memory, or a `ColdRead` to be performed on another thread and passed to `resume`.
 extension Log {
-    /// Reads whole batches, from the one with the record at `offset` on.
+    /// Reads whole batches, starting with the one that contains `offset`.
     ///
-    /// Returns at least one batch, even if it is larger than `maxBytes`, unless there is none below
-    /// `end`. What is returned may stop before either bound. Every batch is checked: where one is not
-    /// what it was, what is returned ends before it. A placeholder that extends past `end` is shortened.
-    /// - Throws: `LogError.offsetOutOfRange` outside log start offset ... log end offset;
-    ///   `corruptBatch` or `missingRecords` when the batch with `offset`, or one before it, is damaged.
+    /// Returns at least one batch, even if it is larger than `maxBytes`, unless there is none below `end`. The result
+    /// may stop before either bound, and stops before a corrupt batch. A placeholder that extends past `end` is
+    /// shortened.
+    /// - Throws: `LogError.offsetOutOfRange` outside log start offset ... log end offset; `corruptBatch` or
+    ///   `missingRecords` if the batch with `offset`, or one before it, is corrupt.
     package func read(
         from offset: Offset, below end: Offset, maxBytes: Int
     ) throws(LogError) -> ByteBuffer {
@@ -20,7 +20,7 @@ extension Log {
         return try wait(for: read)?.bytes ?? ByteBuffer()
     }
 
-    /// Reads like `read`, but only what is in memory; `nil` is found when there is none below `end`.
+    /// Reads like `read`, but only from memory; finds `nil` if there is no batch below `end`.
     package func readCached(
         from offset: Offset, below end: Offset, maxBytes: Int
     ) throws(LogError) -> LogRead<ReadBatches> {
@@ -39,7 +39,7 @@ extension Log {
         return try look(for: search, from: segmentIndex(for: offset))
     }
 
-    /// The first record with a timestamp of at least `timestamp`, below `end`, and its timestamp.
+    /// Returns the offset and timestamp of the first record below `end` with a timestamp of at least `timestamp`.
     package func offset(
         forTimestamp timestamp: Int64, below end: Offset
     ) throws(LogError) -> (Offset, Int64)? {
@@ -47,7 +47,7 @@ extension Log {
         return try wait(for: read).map { ($0.offset, $0.timestamp) }
     }
 
-    /// Searches as `offset(forTimestamp:below:)` does, but only in memory, and not before `start`.
+    /// Searches like `offset(forTimestamp:below:)`, but only in memory and from `start` on.
     package func findCached(
         timestamp: Int64, from start: Offset = 0, below end: Offset
     ) throws(LogError) -> LogRead<TimedOffset> {
@@ -59,10 +59,10 @@ extension Log {
         return try look(for: search, from: segmentIndex(for: start))
     }
 
-    /// Goes on with what `readCached` or `findCached` began.
+    /// Resumes a search with the outcome of its `ColdRead`.
     ///
-    /// All is looked at anew when the log has been cut, or a segment removed or replaced, since: what
-    /// was read then may be of no log that ever was.
+    /// S14: a reader never sees a splice of truncated and new data. The search restarts if the log was truncated, or a
+    /// segment was removed or replaced, during the read.
     package func resume<Answer>(
         _ outcome: ColdRead<Answer>.Outcome
     ) throws(LogError) -> LogRead<Answer> {
@@ -78,7 +78,7 @@ extension Log {
         return try look(for: search, from: next)
     }
 
-    /// Waits for the disk here and now.
+    /// Performs any disk reads on the calling thread.
     private func wait<Answer>(for read: LogRead<Answer>) throws(LogError) -> Answer? {
         var read = read
         while true {
@@ -89,7 +89,7 @@ extension Log {
         }
     }
 
-    /// Looks into the segments from number `first` on.
+    /// Runs a search over the segments from index `first` on, without blocking.
     func look<Answer>(
         for search: some LogSearch<Answer>, from first: Int
     ) throws(LogError) -> LogRead<Answer> {
@@ -107,7 +107,7 @@ extension Log {
                     return .found(answer)
                 }
             } catch {
-                // The index may be wrong, and not the batches; to find that out, much has to be read.
+                // The index may be wrong rather than the batches, and rebuilding it needs the disk.
                 guard error == .io(.wouldWait) || error.isOfBytes else { throw error }
                 let parts = segments[index..<min(end, index + search.segmentsAtOnce)]
                 return .needsDisk(
@@ -122,8 +122,7 @@ extension Log {
         return .found(nil)
     }
 
-    /// Takes over what a read on another thread has opened and loaded, and returns which segment comes
-    /// after those it has looked at; `nil` if what it has found says nothing of this log any more.
+    /// Adopts the files and indexes that a `ColdRead` loaded, and returns the next segment's index or `nil` if stale.
     private func takeOver<Answer>(_ read: ColdRead<Answer>) -> Int? {
         guard read.generation == generation else { return nil }
         var next: Int?
@@ -137,11 +136,9 @@ extension Log {
         return next
     }
 
-    /// Reads the whole log and checks every batch; returns where the log begins to be wrong, which may be
-    /// where the disk does not give the rest back.
+    /// Verifies every batch, and returns the first corruption or failed read with the end of the last valid batch.
     ///
-    /// That is where the last good batch ends, whatever the one after it says of itself.
-    /// - Throws: when that can't be told now.
+    /// - Throws: if the check fails for a reason other than this disk.
     package func verify() throws(LogError) -> (at: Offset, LogError)? {
         var expected: Offset?
         for segment in segments {

@@ -1,11 +1,11 @@
 package import Essentials
 import Records
 
-/// Which records of a log may be removed, by their age or by the size of the log.
+/// A topic's retention settings.
 package struct RetentionPolicy: Sendable, Hashable {
-    /// How long records are kept, by their own timestamps (`retention.ms`); `nil` for ever.
+    /// How long records are kept, by their timestamps (`retention.ms`); `nil` for no limit.
     package var maxAge: Duration?
-    /// How many bytes are kept at least (`retention.bytes`); `nil` for no limit.
+    /// The size below which retention does not shrink the log (`retention.bytes`); `nil` for no limit.
     package var minBytes: Int64?
 
     package init(maxAge: Duration?, minBytes: Int64?) {
@@ -13,32 +13,31 @@ package struct RetentionPolicy: Sendable, Hashable {
         self.minBytes = minBytes
     }
 
-    /// Whether it ever removes anything.
+    /// Whether retention is unlimited.
     package var removesNothing: Bool { maxAge == nil && minBytes == nil }
 }
 
-/// A log's segments that hold only what is committed, as they were at some moment: what retention
-/// decides by, on any thread.
+/// A snapshot of a log's fully committed segments, from which retention works on any thread.
 package struct RetentionSurvey: Sendable {
     struct Item: Sendable {
         let baseOffset: Offset
-        /// Where the next segment starts, or the log ends.
+        /// The next segment's base offset, or the log end offset.
         let endOffset: Offset
         let size: Int
-        /// `nil` if it would have to be read.
+        /// `nil` if not loaded.
         var maxTimestamp: Int64?
     }
 
-    /// In the order of their offsets; the last may be the one that is written.
+    /// In offset order; the last may be the active segment.
     private(set) var items: [Item]
-    /// The bytes of the whole log.
+    /// The size of the whole log.
     let byteCount: Int
     let generation: UInt64
     let directory: String
     let fileSystem: any FileSystem
     let interval: Int
 
-    /// Whether there is nothing that could be removed.
+    /// Whether no segment can be removed.
     package var isEmpty: Bool { items.isEmpty }
 
     init(
@@ -53,11 +52,10 @@ package struct RetentionSurvey: Sendable {
         self.interval = interval
     }
 
-    /// Where the log is to start by `policy`; `nil` if all of it stays.
+    /// Returns the new log start offset under `policy`, or `nil` if nothing expires; may read segment indexes.
     ///
-    /// A segment goes by age when the newest record in it is too old, and none is left before it. A
-    /// segment without any timestamp is as old as its file's modification time, as in Kafka. May read the
-    /// indexes of segments.
+    /// A segment expires by age when its newest record and all earlier segments have. S10: a segment without timestamps
+    /// expires by its file's modification time, as in Kafka.
     ///
     /// - Parameter now: milliseconds since 1970.
     package mutating func start(
@@ -81,7 +79,7 @@ package struct RetentionSurvey: Sendable {
             var left = Int64(clamping: byteCount)
             for (index, item) in items.enumerated() {
                 left -= Int64(clamping: item.size)
-                // It stays when less than what is wanted would be left.
+                // Keep the segment if removing it would leave less than `retention.bytes`.
                 guard left >= minBytes else { break }
                 obsolete = max(obsolete, index + 1)
             }
@@ -113,7 +111,7 @@ package struct RetentionSurvey: Sendable {
         }
     }
 
-    /// A copy for this thread: the log's segment belongs to the log's owner.
+    /// Returns a copy of the segment for this thread.
     private func segment(_ index: Int) -> Segment {
         let item = items[index]
         return Segment(
@@ -122,7 +120,7 @@ package struct RetentionSurvey: Sendable {
     }
 }
 
-/// A new log start that has yet to be noted; perform it on any thread.
+/// A new log start offset to be checkpointed, on any thread.
 package struct LogStartTicket: Sendable {
     package let start: Offset
     let folder: String
@@ -130,21 +128,21 @@ package struct LogStartTicket: Sendable {
     let store: (any LogCheckpointStore)?
     let files: LogFolder
     let health: StorageHealth
-    /// The changes to the folder that have to be durable first; `nil` if all are.
+    /// The count of folder changes that must be durable first; `nil` if all are.
     let directoryChanges: UInt64?
 
-    /// Notes the start, durably; a crash from now on can't bring back what lies below.
+    /// Checkpoints the log start offset durably, so that no crash can restore the records below it.
     package func perform() throws(LogError) {
-        // The segment that begins at the start has to be there when those before it are not.
+        // The segment at the new start must be durable before earlier ones are removed.
         if directoryChanges != nil {
             try health.watch { () throws(FileError) in try files.sync() }
         }
-        // That the log was truncated meanwhile is noticed when the ticket comes back.
+        // `completeStart` detects a concurrent truncation.
         _ = try store?.raiseLogStart(folder, to: start, generation: generation)
     }
 }
 
-/// Segments that a log has no more; their files are removed in two steps, on any thread.
+/// Segments dropped from a log, whose files are renamed and then removed on any thread.
 package struct RetiredSegments: Sendable {
     let names: [SegmentName]
     let folder: LogFolder
@@ -153,9 +151,9 @@ package struct RetiredSegments: Sendable {
 
     package var count: Int { names.count }
 
-    /// Renames the files, so that a person and the next start see that they are to go.
+    /// Renames the files to `.deleted`.
     ///
-    /// If that fails, the next start finds them below the log start, and removes them.
+    /// If that fails, the next start finds them below the log start offset and removes them.
     package func rename() throws(LogError) {
         _ = try health.watch { () throws(FileError) in try folder.renameRetired() }
     }
@@ -175,11 +173,11 @@ package struct RetiredSegments: Sendable {
     }
 }
 
-/// Retention and deleting records: other threads decide where the log is to start, and note that; then the
-/// log follows.
+/// Retention and record deletion.
 ///
-/// First `survey`, on any thread `RetentionSurvey.start`; or any other new start. Then `prepareStart`,
-/// on any thread `LogStartTicket.perform`; then `completeStart`, and on any thread what that returns.
+/// `retentionSnapshot` and, on any thread, `RetentionSnapshot.start` yield a new log start offset. Apply it with
+/// `prepareStart`, `LogStartTicket.perform` on any thread, and `completeStart`, and remove the returned segments on any
+/// thread.
 extension Log {
     /// Rolls the active segment after `segment.ms` if its first batch has no timestamp.
     ///
@@ -195,8 +193,9 @@ extension Log {
         if CompactionSurvey.age(of: since, now) > maxAge { try roll() }
     }
 
-    /// The segments that lie below `limit`, which is committed; also the one that is written, if all of
-    /// it does.
+    /// Returns a snapshot of the segments that lie entirely below `limit`, possibly including the active one.
+    ///
+    /// S10: retention removes only whole segments below the high watermark, which `limit` must not exceed.
     package func survey(below limit: Offset) -> RetentionSurvey {
         var items: [RetentionSurvey.Item] = []
         for (index, segment) in segments.enumerated() {
@@ -213,17 +212,15 @@ extension Log {
             fileSystem: fileSystem, interval: config.indexIntervalBytes)
     }
 
-    /// Takes back a survey for what it has found out, and returns how far the log may start at `start`, which
-    /// the survey gave; `nil` if that is true no more.
+    /// Revalidates the log start offset that a snapshot yielded, and returns the offset to use or `nil` if it is stale.
     ///
-    /// If that is where the log ends, the segment that is written is closed first, so that a topic where
-    /// nothing happens empties too.
+    /// If all records have expired, the active segment is rolled first, so that an idle topic empties too.
     package func confirm(_ start: Offset, by survey: RetentionSurvey) throws(LogError) -> Offset? {
-        // Of a log that has been truncated since, it says nothing.
+        // The log was truncated since the snapshot.
         guard survey.generation == generation else { return nil }
         for item in survey.items {
             guard let found = item.maxTimestamp else { continue }
-            // The one that is written may have grown since.
+            // The active segment may have grown since.
             for segment in segments.dropLast() where segment.baseOffset == item.baseOffset {
                 if segment.maxTimestamp == nil { segment.note(maxTimestamp: found) }
             }
@@ -234,23 +231,23 @@ extension Log {
         return start
     }
 
-    /// Whether files that a survey tells of may be gone, or be others, by now.
+    /// Whether the snapshot's files may have been removed or replaced.
     package func isOutdated(_ survey: RetentionSurvey) -> Bool {
         refusal != nil || survey.generation != generation
             || survey.items.first?.baseOffset != segments.first?.baseOffset
     }
 
-    /// Begins to move the log start up to `start`; `nil` if it is there already.
+    /// Prepares to advance the log start offset to `start`, which must be committed; `nil` if it is already there.
     ///
-    /// The caller sees to it that `start` is committed.
-    /// - Throws: `LogError.offsetOutOfRange` above what is durable.
+    /// - Throws: `LogError.offsetOutOfRange` above the durable offset.
     package func prepareStart(_ start: Offset) throws(LogError) -> LogStartTicket? {
         try checkWritable()
         guard start <= durableOffset else {
             throw .offsetOutOfRange(start, valid: durableOffsets)
         }
+        // P18: log start offsets never fall.
         guard start > logStartOffset else { return nil }
-        // Nothing in the segment that is written would be left.
+        // No record of the active segment would remain.
         if start == logEndOffset { try roll() }
         startBeingNoted = max(startBeingNoted ?? start, start)
         let changes = directoryChanges
@@ -259,18 +256,14 @@ extension Log {
             health: health, directoryChanges: changes.made > changes.durable ? changes.made : nil)
     }
 
-    /// Where the log may start; what is durable ends below the start while a log that begins within a
-    /// batch has not been flushed.
+    /// The valid log start offsets; the durable offset is below the start until a log that starts mid-batch is flushed.
     var durableOffsets: ClosedRange<Offset> {
         logStartOffset...max(logStartOffset, durableOffset)
     }
 
-    /// Lets the log start where `ticket`, which was performed, says.
-    ///
-    /// The records below may not be read any more. Returns the segments that hold no others, which the
-    /// log no longer has.
+    /// Advances the log start offset as a performed ticket says, and returns the segments entirely below it.
     package func completeStart(_ ticket: LogStartTicket) -> RetiredSegments? {
-        // A log that has been truncated, or closed, meanwhile starts where that left it.
+        // A truncation or close has invalidated the ticket.
         guard ticket.generation == generation, refusal == nil else { return nil }
         if let changes = ticket.directoryChanges {
             directoryChanges.durable = max(directoryChanges.durable, changes)
@@ -278,7 +271,7 @@ extension Log {
         if startBeingNoted == ticket.start { startBeingNoted = nil }
         guard ticket.start > logStartOffset else { return nil }
         logStartOffset = ticket.start
-        // The file tells more than there is, and nothing wrong.
+        // The epoch file has extra entries now, but no wrong ones.
         if epochs.advanceStart(to: ticket.start) { epochsChanged(from: .max) }
         let obsolete = segments[..<segmentIndex(for: ticket.start)]
         guard !obsolete.isEmpty else { return nil }
@@ -292,11 +285,9 @@ extension Log {
         return retired
     }
 
-    /// Moves the log start up to `offset`: the records below may not be read any more, and segments
-    /// that hold no others are removed.
+    /// Advances the log start offset to `offset`, which must be committed, and removes the segments below it.
     ///
-    /// The caller sees to it that `offset` is committed. Blocks until all of that is durable: for opening a
-    /// log, and for tests.
+    /// Blocks until that is durable; for opening a log, and for tests.
     package func advanceLogStart(to offset: Offset) throws(LogError) {
         guard let ticket = try prepareStart(offset) else { return }
         try ticket.perform()

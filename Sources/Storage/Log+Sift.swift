@@ -2,38 +2,38 @@ package import Essentials
 package import NIOCore
 package import Records
 
-/// The batches of a part of a log in which a filter may find something.
+/// The batches of a log range that may match a filter.
 package struct SiftedBatches: Sendable {
-    /// Whole batches, in their order.
+    /// Whole batches, in offset order.
     package var batches = ByteBuffer()
-    /// Everything below was looked at.
+    /// The end of the scanned range.
     package var end: Offset
     package var readBytes = 0
-    /// Where in the segment the next batch begins.
+    /// The location of the next batch.
     var place: ReadPlace?
 
-    /// None, up to `end`.
+    /// Creates an empty result.
     package init(end: Offset) {
         self.end = end
     }
 }
 
-/// Reading for a search, which looks at far more bytes than it keeps.
+/// Filtered reads, for searches that scan far more bytes than they keep.
 extension Log {
-    /// Sifts the batches from the one with the record at `offset` on, as far as one segment and the limits go.
+    /// Scans at most one segment from `offset`, and keeps the batches that may match `filter`.
     ///
-    /// That always needs another thread, also for what is in memory. It gets past one batch at least, and may get past
-    /// `end`, though not past `readable`.
+    /// The scan always runs on another thread. It advances by at least one batch, and may pass `end` but not
+    /// `readable`.
     /// - Parameters:
-    ///   - readable: the end of what may be read, which lies between two batches.
-    ///   - maxReadBytes: no more is begun to be read after so many bytes.
-    ///   - maxKeptBytes: the same for what is kept.
+    ///   - readable: the end of the readable range, at a batch boundary.
+    ///   - maxReadBytes: no further read starts after this many bytes.
+    ///   - maxKeptBytes: no further read starts once this many bytes are kept.
     package func sift(
         from offset: Offset, below end: Offset, readable: Offset, filter: RecordFilter,
         maxReadBytes: Int, maxKeptBytes: Int
     ) throws(LogError) -> LogRead<SiftedBatches> {
         if refusal == .closed { throw .closed }
-        // Retention may have taken the records away since the search began.
+        // Retention may have removed records since the search started.
         let offset = max(offset, logStartOffset)
         let readable = min(readable, logEndOffset)
         guard offset < min(end, readable) else { return .found(nil) }
@@ -51,7 +51,7 @@ extension Log {
             ColdRead(search: sift, fileSystem: fileSystem, generation: generation, parts: [part]))
     }
 
-    /// About how many bytes these offsets take, as if the records of a segment were all of one size.
+    /// Estimates the size of an offset range, assuming equal record sizes within each segment.
     package func approximateBytes(from start: Offset, below end: Offset) -> Int64 {
         var bytes = 0.0
         for (index, segment) in segments.enumerated() {
@@ -68,7 +68,7 @@ extension Log {
     }
 }
 
-/// Reads one segment piece by piece as any reader does, and keeps only the batches that the filter may want.
+/// Reads one segment in chunks, keeping only the batches that may match the filter.
 private struct BatchSift: LogSearch {
     let offset: Offset
     let end: Offset
@@ -81,7 +81,7 @@ private struct BatchSift: LogSearch {
     let maxReadBytes: Int
     let maxKeptBytes: Int
 
-    /// A piece of this size is still in the processor's cache when it is checked and searched.
+    /// A chunk of this size is still in the CPU cache when it is verified and searched.
     private static let pieceBytes = 256 << 10
     private static let maxPieceBytes = 4 << 20
 
@@ -97,7 +97,7 @@ private struct BatchSift: LogSearch {
 
     func isWithin(_ log: Log) -> Bool { offset >= log.logStartOffset }
 
-    /// There is no other segment to look at: this one has an answer, or lacks records.
+    /// Only this segment is searched: it has a result or is missing records.
     func segmentsEnd(in log: Log, from first: Int) -> Int { first }
 
     func mayBeIn(_ segment: Segment) -> Bool { true }
@@ -129,18 +129,18 @@ private struct BatchSift: LogSearch {
             do throws(LogError) {
                 piece = try search.look(in: segment.starting(at: place))
             } catch {
-                // The good batches before are returned; the next sift begins with this one, and fails at its offset.
+                // Return the valid batches before it; the next scan starts at this batch and fails.
                 if sifted.readBytes > 0 { break }
                 throw error
             }
             guard let piece else { return sifted.readBytes > 0 ? sifted : nil }
             guard let next = piece.place else {
-                // The next batch is not below what may be read.
+                // The next batch is not below `readable`.
                 (sifted.end, sifted.place) = (readable, nil)
                 break
             }
             let lastBatchBytes = try keep(from: piece.bytes, in: &sifted, of: segment)
-            // The batch that the end of a piece cuts is read twice, so a piece has room for several.
+            // A batch that spans two chunks is read twice, so a chunk should hold several.
             pieceBytes = min(max(Self.pieceBytes, lastBatchBytes * 4), Self.maxPieceBytes)
             (sifted.end, sifted.place) = (piece.end, next)
             place = BatchPlace(position: next.position, known: .baseOffset(piece.end))
@@ -155,7 +155,7 @@ private struct BatchSift: LogSearch {
             interval: interval, prefetches: false)
     }
 
-    /// Returns the size of the last batch of the piece.
+    /// Keeps the chunk's matching batches, and returns the size of its last batch.
     private func keep(
         from piece: ByteBuffer, in sifted: inout SiftedBatches, of segment: SegmentReader
     ) throws(LogError) -> Int {

@@ -2,12 +2,11 @@ package import Essentials
 import Records
 
 extension Log {
-    /// Cuts the log so that it ends at `offset`, or at the start of the batch that `offset` is in.
+    /// Durably truncates the log to `offset`, or to the start of the batch that contains it.
     ///
-    /// The cut is durable when this returns. Leader epochs that would start at the new end or above
-    /// are forgotten, also when nothing else is cut off. A damaged log that is truncated to where the
-    /// damage starts, or below, takes appends again. If the log start lies within that batch, the log is
-    /// left empty, to go on at the log start.
+    /// Leader epochs that start at or above the new end are dropped, even if no records are. A corrupt log that is
+    /// truncated to the corruption or below accepts appends again. If the log start offset lies within that batch, the
+    /// log is left empty at the log start offset.
     package func truncate(to offset: Offset) throws(LogError) {
         try checkMayTruncate()
         guard offset >= logStartOffset else {
@@ -22,14 +21,14 @@ extension Log {
         let segment = segments[number]
         let (position, end) = try cut(of: segment, at: min(offset, logEndOffset))
         guard end >= logStartOffset else { return try truncateFully(andStartAt: logStartOffset) }
-        // Before a segment can get a name that a swap is to remove.
+        // Resolve a swap first, because it could remove a new segment with a reused name.
         try health.watch { () throws(FileError) in try files.resolveSwap() }
-        // First, or a crash would leave a log shorter than what is said to be known of it.
+        // Lower the checkpoints first, or a crash would leave a log shorter than they claim.
         try store?.willTruncate(folder, to: end, generation: generation + 1)
         compactedTo = compactedTo.map { min($0, end) }
         generation += 1
         if startBeingNoted != nil || isDamaged {
-            // What is noted may lie above the new end, and the log may grow past it again.
+            // The checkpointed log start may be above the new end, and the log may grow past it again.
             try store?.setLogStart(folder, to: logStartOffset)
             startBeingNoted = nil
         }
@@ -44,6 +43,7 @@ extension Log {
         } catch {
             throw goOffline(error)
         }
+        // S11: the epoch cache matches the log after every truncation.
         epochs.truncate(to: end)
         lastBatchEpoch = end > logStartOffset ? epochs.epoch(at: end + -1) : .none
         do throws(LogError) {
@@ -54,14 +54,12 @@ extension Log {
         try finishCut()
     }
 
-    /// Empties the log; it goes on at `offset`, which becomes its start.
+    /// Durably empties the log and its epochs, and restarts it at `offset`.
     ///
-    /// The old records are gone durably when this returns, and no epoch is known any more. A crash leaves
-    /// the old log, with its old start, or the new one; a failure leaves the old one, or ends it.
+    /// A crash leaves either the old log or the new one. A failure leaves the old log, or takes it offline.
     package func truncateFully(andStartAt offset: Offset) throws(LogError) {
         try checkMayTruncate()
-        // First: a segment that is still to be removed may have the new one's name, which would be removed
-        // with it.
+        // Finish pending removals first: a retired segment may have the new segment's name.
         try health.watch { () throws(FileError) in
             _ = try files.renameRetired()
             try files.resolveSwap()
@@ -72,10 +70,9 @@ extension Log {
         let new = SegmentName(offset)
         let prepared = "\(directory)/\(new.log)\(LogRecovery.anewSuffix)"
         do throws(LogError) {
-            // The producers of the old log mean nothing for the new one.
+            // The old log's producer state does not apply to the new one.
             try io { () throws(FileError) in try producers.prepareCut(to: -1) }
-            // The new segment does not count until the log start is noted; from then on it is the whole
-            // log.
+            // Checkpointing the log start offset is the commit point: from then on the new segment is the whole log.
             try health.watch { () throws(FileError) in
                 _ = try fileSystem.open(prepared, .create)
                 try files.sync()
@@ -85,7 +82,7 @@ extension Log {
             guard health.failure == nil else { throw error }
             do throws(FileError) {
                 try fileSystem.remove(prepared)
-                // It must not come back when the log really starts there.
+                // The file must not reappear when the log later does start at this offset.
                 try fileSystem.syncDirectory(directory)
             } catch let failure {
                 throw goOffline(.offline("\(error); then \(failure)"))
@@ -95,14 +92,15 @@ extension Log {
         startBeingNoted = nil
         recent.removeAll()
         do throws(FileError) {
-            // Whatever there is, also what an earlier removal that failed has left.
+            // List the folder, to include leftovers of an earlier failed removal.
             let names = try fileSystem.contents(of: directory).filter { $0.hasSuffix(".log") }
             for name in names.reversed().compactMap({ SegmentName($0) }) {
                 for file in [name.offsetIndex, name.timeIndex, name.log] {
                     try fileSystem.remove("\(directory)/\(file)")
                 }
             }
-            // First: old segments that a crash brings back would be taken for the log, and not the new one.
+            // S3: truncated data never comes back. Sync first, or recovery could take restored old segments for the
+            // log.
             try fileSystem.syncDirectory(directory)
             try fileSystem.rename(prepared, to: "\(directory)/\(new.log)")
             try fileSystem.syncDirectory(directory)
@@ -130,11 +128,11 @@ extension Log {
     func checkMayTruncate() throws(LogError) {
         try health.check()
         guard let refusal else { return }
-        // Damage is what truncation is the way out of.
+        // Truncation is how a corrupt log is repaired.
         guard case .damaged = refusal else { throw refusal }
     }
 
-    /// Where `segment` has to be cut so that the log ends at `offset` or in front of its batch.
+    /// Returns the last batch boundary in `segment` at or below `offset`.
     private func cut(
         of segment: Segment, at offset: Offset
     ) throws(LogError) -> (position: Int, end: Offset) {
@@ -144,11 +142,11 @@ extension Log {
         {
             return found
         }
-        // The index may be wrong, or can't be made for what lies above.
+        // The index may be wrong, or corruption above `offset` may prevent rebuilding it.
         return try cut(of: segment, at: offset, from: segment.start)
     }
 
-    /// Looks only at what lies below `offset`: what is wrong further on goes with the cut.
+    /// Reads only below `offset`, because corruption above is truncated anyway.
     private func cut(
         of segment: Segment, at offset: Offset, from start: BatchPlace
     ) throws(LogError) -> (position: Int, end: Offset) {
@@ -166,11 +164,11 @@ extension Log {
         }
     }
 
-    /// Removes the segments that follow segment `number`, and those set aside, durably.
+    /// Durably removes the segments after index `number`, and the quarantined ones.
     private func removeSegments(after number: Int) throws(LogError) {
         guard segments.count > number + 1 || !setAside.isEmpty else { return }
         try io { () throws(FileError) in
-            // The newest first: a crash in between leaves no gap.
+            // Newest first, so that a crash leaves no gap.
             for name in setAside.reversed() {
                 for file in [name.offsetIndex, name.timeIndex, name.log] {
                     try fileSystem.remove("\(directory)/\(file)")
@@ -185,12 +183,11 @@ extension Log {
         }
     }
 
-    /// Ends a cut, which can't be taken back any more: if this fails the log goes offline, so that nobody
-    /// takes it for what it was.
+    /// Completes a truncation; a failure takes the log offline, because it cannot be rolled back.
     private func finishCut() throws(LogError) {
         epochsChanged(from: -1)
         do throws(FileError) {
-            // At once: what the file says of the old records would be believed of those that come next.
+            // Write at once, or the old epochs would be applied to the records appended next.
             try files.writeEpochs(epochs.encoded, version: epochsVersion)
             guard refusal != nil else { return }
             try DamageMarker.remove(in: directory, fileSystem)

@@ -2,19 +2,18 @@ package import Essentials
 import NIOCore
 import Records
 
-/// The append-only log of one partition: segments of record batches in a folder of their own.
+/// The append-only log of one partition: segments of record batches in one folder.
 ///
-/// A log has one owner at a time, a thread or an event loop, which makes every call. Only flushing
-/// happens elsewhere: `prepareFlush` makes a ticket, which may be performed on any thread, and
-/// `completeFlush` takes it back. Appending never waits for the disk to have written; opening,
-/// truncating, moving the log start and closing do.
+/// One thread or event loop at a time owns a log and makes every call. Only flushes run elsewhere, between
+/// `prepareFlush` and `completeFlush`. Appending never waits for a sync; opening, truncating, advancing the log start
+/// offset and closing do.
 ///
-/// What may be relied on:
-/// - an append is there whole or not at all, and one write for each segment it goes to;
-/// - what was appended is durable once below `durableOffset`, and not before;
-/// - offsets rise without a gap, epochs never fall, and what is read is what was appended;
-/// - after a crash the log ends at a whole, valid batch, and nothing below the recovery point is
-///   missing without `RecoveryReport.damaged`.
+/// Guarantees:
+/// - An append is atomic, and takes one write per segment.
+/// - Records are durable once they are below `durableOffset`.
+/// - Offsets are contiguous, epochs never fall, and reads return what was appended.
+/// - After a crash the log ends at a complete, valid batch (S3), and recovery reports any loss below the recovery point
+///   as corruption (S4).
 package final class Log {
     /// The partition's folder.
     package private(set) var directory: String
@@ -23,52 +22,49 @@ package final class Log {
     let health: StorageHealth
     let store: (any LogCheckpointStore)?
 
-    /// In the order of their offsets, the last being the one that is written; never empty.
+    /// In offset order, ending with the active segment; never empty.
     var segments: [Segment]
     var epochs: EpochCache
     let files: LogFolder
-    /// The newest epoch, if only the header of the last batch told of it when the log was opened: a header's
-    /// epoch has no checksum.
+    /// The newest epoch, if at opening only the last batch's header had it, where no checksum covers it.
     ///
-    /// The file of the epochs confirms it, unless the log was marked as damaged: the file may have it from
-    /// that header.
+    /// The epoch file confirms it unless the log was marked corrupt, because the file may derive from that header.
     package let unconfirmedEpoch: LeaderEpoch?
     /// Whether recovery ended at a failed read, and has not checked the rest.
     let wasOpenedUnreadable: Bool
-    /// Whether there was a file with epochs when the log was opened.
+    /// Whether the epoch file existed when the log was opened.
     private let hadEpochFile: Bool
     /// Counts the changes of `epochs`.
     private(set) var epochsVersion: UInt64 = 0
-    /// While the file of the epochs is out of date: up to where it is right all the same; -1 if nothing in it is to be
-    /// relied on.
+    /// While the epoch file is stale, the offset below which it is still correct; -1 if none of it is.
     private var epochFileIsRightBelow = Offset(-1)
-    /// The next flush writes the file of the epochs, unless it has this version already.
+    /// The next flush writes the epoch file unless it already has this version.
     private var askedEpochsVersion: UInt64 = 0
     var recent: RecentBatches
     var producers: LogProducers
 
-    /// The offset of the first record that may be read.
+    /// The offset of the first readable record.
     package internal(set) var logStartOffset: Offset
     /// The offset that the next record will get.
     package internal(set) var logEndOffset: Offset
     /// Everything below is on stable storage.
     package internal(set) var durableOffset: Offset
-    /// The epoch of the last batch; `none` while there is none since the log was last emptied.
+    /// The epoch of the last batch; `none` if there has been none since the log was last emptied.
     package internal(set) var lastBatchEpoch: LeaderEpoch
 
-    /// Counts truncations, so that what was under way before one is recognised after it.
+    /// Incremented by each truncation, to invalidate operations that started before it.
     var generation: UInt64
-    /// Counts changes to the folder that are not yet durable, and those that are.
+    /// The number of changes to the folder, and the number of those that are durable.
     var directoryChanges: (made: UInt64, durable: UInt64) = (0, 0)
-    /// Segments above damage, which are removed when the log is truncated below them.
+    /// Segments above corruption, which are removed when the log is truncated below them.
     var setAside: [SegmentName]
-    /// Why the log takes nothing; `nil` while it does.
+    /// Why the log rejects writes; `nil` while it accepts them.
     var refusal: LogError?
-    /// A log start that is being noted, or could not be; it is not in force.
+    /// A log start offset whose checkpoint is pending or has failed; not yet in effect.
     var startBeingNoted: Offset?
-    /// Up to where the log was compacted, as it was noted last.
+    /// The last checkpointed end of compaction.
     var compactedTo: Offset?
-    /// The older segments that were read last, and keep their index in memory.
+    /// The most recently read sealed segments, which keep their indexes in memory.
     var recentlyRead: [Segment] = []
     var readPlaces = ReadPlaces()
 
@@ -86,13 +82,13 @@ package final class Log {
         hadEpochFile = recovery.hasEpochFile
         wasOpenedUnreadable = recovery.report.readError != nil
         producers = recovery.producers
-        // A log that was closed before anything was written to it was not made durable; see `isUnwritten`.
+        // A log that was closed before its first write was never made durable; see `isUnwritten`.
         let isDurable =
             recovery.isSynced
             && (recovery.hasEpochFile || recovery.segments.contains { $0.size > 0 })
         files = LogFolder(
             path: recovery.directory, fileSystem: recovery.fileSystem, isDurable: isDurable)
-        // So that the first flush makes the folder durable, with what is in it.
+        // Have the first flush sync the folder and its contents.
         if !isDurable { directoryChanges.made = 1 }
         recent = RecentBatches(maxBytes: recovery.config.tailBytes)
         logStartOffset = recovery.logStartOffset
@@ -113,18 +109,16 @@ package final class Log {
         epochFileIsRightBelow = recovery.storedEpochs?.firstMissing(of: recovery.epochs) ?? -1
     }
 
-    /// Opens the log in a folder, which is made if it isn't there, and recovers what needs it.
+    /// Opens the log in a folder, creating and recovering it as needed.
     ///
-    /// Logs of a `LogDirectory` are opened through that, which knows the last three parameters.
+    /// `LogDirectory.openLog` supplies the last three parameters for the logs of a log directory.
     ///
     /// - Parameters:
-    ///   - afterCleanShutdown: whether the last owner closed the log in order.
-    ///   - isNew: the folder was just made, and there is nothing in it but whose it is; it need not be durable before
-    ///     there are records.
-    ///   - isSynced: all that is there was made durable since it was written.
-    ///   - checkpoint: what is known about the log; without it, all of it is checked.
-    ///   - store: where to note what must not be forgotten.
-    ///   - health: turns bad when the disk fails.
+    ///   - isNew: the folder was just created and has only `partition.metadata`; it need not be durable yet.
+    ///   - isSynced: all existing files are durable.
+    ///   - checkpoint: the log's checkpointed offsets; without them the whole log is checked.
+    ///   - store: where the log checkpoints its offsets.
+    ///   - health: fails when the disk does.
     package static func open(
         at directory: String, config: LogConfig = LogConfig(),
         fileSystem: any FileSystem = .local, afterCleanShutdown: Bool, isNew: Bool = false,
@@ -137,7 +131,7 @@ package final class Log {
             checkpoint: checkpoint, store: store, health: health, options: RecoveryOptions())
     }
 
-    /// - Parameter closed: what the log was when it was closed, if nothing has been changed since.
+    /// - Parameter closed: the log's summary from a clean shutdown, if nothing has changed since.
     static func open(
         at directory: String, config: LogConfig, fileSystem: any FileSystem,
         afterCleanShutdown: Bool, isNew: Bool, isSynced: Bool, closed: ClosedLog?,
@@ -147,7 +141,7 @@ package final class Log {
         try health.check()
         var abandoned = options.abandoned
         var checkpoint = checkpoint
-        // Raises the floor: recovery must find what was known to be durable, and may not truncate it.
+        // S16: raise the floor, so that recovery must find what was known to be durable and may not truncate it.
         checkpoint.highWatermark = max(checkpoint.highWatermark, abandoned?.durableEnd ?? 0)
         let isSynced = (isSynced || afterCleanShutdown) && abandoned == nil
         var recovery = LogRecovery(
@@ -161,7 +155,7 @@ package final class Log {
                 try recovery.run(closed: closed)
             } catch {
                 guard error.isUnreadable, !options.failsIfUnreadable else { throw error }
-                // S15: the unsynced records are given up only if they themselves are unreadable, and still are now.
+                // S15: the unsynced records are dropped only if they themselves are still unreadable.
                 do throws(LogError) {
                     if !isRewritten { try abandoned?.rewriteKeptRecords(in: directory, fileSystem) }
                 } catch {
@@ -178,11 +172,11 @@ package final class Log {
             throw health.noting(error)
         }
         let log = Log(recovered: recovery, health: health, store: store)
-        // An epoch that only a batch tells of is judged once, at this start.
+        // Persist an unconfirmed epoch, so that it is validated only at this start.
         if log.unconfirmedEpoch != nil { log.askedEpochsVersion = log.epochsVersion }
-        // What was found is served from now on, so that it has to be durable, and its leader epochs too.
+        // The recovered records are served from now on, so they and their leader epochs must be durable.
         if log.needsEpochFile || (!log.files.isDurable && log.byteCount > 0) { try log.flush() }
-        // Before anything is appended: a later start would take records below the noted start for removed.
+        // Clear it before any append, or a later start would treat records below the checkpointed start as deleted.
         if recovery.isLogStartUntrue { try store?.setLogStart(log.folder, to: nil) }
         if let compactedTo = log.compactedTo, compactedTo > log.logEndOffset {
             log.compactedTo = nil
@@ -198,7 +192,7 @@ package final class Log {
         return (log, report)
     }
 
-    /// The name of the log's folder, under which a log directory knows it.
+    /// The name of the log's folder, which identifies it in a log directory.
     package var folder: String {
         String(directory.split(separator: "/").last ?? "")
     }
@@ -208,16 +202,14 @@ package final class Log {
 
     package var segmentCount: Int { segments.count }
 
-    /// Whether nothing was ever written to the log, as far as is known, and its folder may not be durable.
+    /// Whether the log is not known to have been written to, and its folder may not be durable.
     ///
-    /// Nobody relies on anything in it then, so that closing it need not wait for the disk, however many such logs
-    /// there are. The first flush after an append makes the folder durable.
+    /// Closing such a log needs no sync. The first flush after an append makes the folder durable.
     var isUnwritten: Bool {
         !hadEpochFile && files.writtenEpochs == 0 && directoryChanges == (1, 0)
             && logEndOffset == 0 && segments.count == 1 && active.size == 0
     }
 
-    /// The segment that is written.
     var active: Segment {
         invariant(!segments.isEmpty, "the log in \(directory) has no segment")
         return segments[segments.count - 1]
@@ -228,11 +220,9 @@ package final class Log {
         try health.check()
     }
 
-    /// Takes the log offline, since nobody knows the state of its files any more: it takes no records until
-    /// it is opened again.
+    /// Takes the log offline until it is reopened, because the state of its files is unknown.
     ///
-    /// The whole log directory goes offline with it, so that other replicas take over from every log on
-    /// that disk.
+    /// The whole log directory fails with it, so that other replicas take over every partition on the disk.
     func goOffline(_ error: LogError) -> LogError {
         let reason = if case .offline(let reason) = error { reason } else { "\(error)" }
         if refusal != .closed { refusal = .offline(reason) }
@@ -240,12 +230,12 @@ package final class Log {
         return .offline(reason)
     }
 
-    /// The index of the segment that a batch with `offset` lies in, if there is one.
+    /// Returns the index of the segment that would contain `offset`.
     func segmentIndex(for offset: Offset) -> Int {
         max(0, segments.partitioningIndex { $0.baseOffset > offset } - 1)
     }
 
-    /// Keeps open what reading `segment` opened, and lets go of the one not read for longest.
+    /// Marks `segment` as recently read, and releases the least recently read one.
     func noteRead(_ segment: Segment) {
         guard segment !== active else { return }
         if let index = recentlyRead.firstIndex(where: { $0 === segment }) {
@@ -254,30 +244,26 @@ package final class Log {
         recentlyRead.append(segment)
         guard recentlyRead.count > 4 else { return }
         let oldest = recentlyRead.removeFirst()
-        // A truncation may have made it the one that is written.
+        // A truncation may have made it the active segment.
         if oldest !== active { oldest.release() }
     }
 
     // MARK: Leader epochs
 
-    /// The epoch of the last batch, or of a leader that has begun and not yet appended.
+    /// The epoch of the last batch, or of a newer leader that has not appended yet.
     package var latestEpoch: LeaderEpoch { epochs.latest }
 
-    /// Notes that the leader of `epoch` begins at `startOffset`, the log end offset.
+    /// Records that `epoch` starts at `startOffset`, the log end offset.
     package func assignEpoch(_ epoch: LeaderEpoch, startOffset: Offset) {
         if epochs.assign(epoch, startOffset: startOffset) { epochsChanged(from: startOffset) }
     }
 
-    /// Forgets the leader epochs at the end of the log in which nothing was appended.
-    ///
-    /// A follower has to: no other log has them.
+    /// Drops trailing empty leader epochs, which a follower must do because no other log has them.
     package func forgetEmptyEpochs() {
         if epochs.truncate(to: logEndOffset) { epochsChanged(from: logEndOffset) }
     }
 
-    /// Takes note that `epochs` tell something else than before of what lies at `offset` and above.
-    ///
-    /// - Parameter offset: -1 if what the file says must not be relied on any more, wherever the log is checked from.
+    /// Records that the epochs changed at and above `offset`; -1 invalidates the whole epoch file.
     func epochsChanged(from offset: Offset) {
         epochFileIsRightBelow =
             isEpochFileCurrent ? offset : min(epochFileIsRightBelow, offset)
@@ -286,49 +272,48 @@ package final class Log {
 
     private var isEpochFileCurrent: Bool { files.writtenEpochs >= epochsVersion }
 
-    /// Whether the file of the epochs has to be brought up to date with the next flush.
+    /// Whether the next flush must write the epoch file.
     ///
-    /// What it does not say is found in the headers of the batches that recovery reads anyway: those of the segment that
-    /// is written. So that a new leader epoch, of which there may be thousands at once, costs no more syncs than any other
-    /// append. But a folder without that file counts as one that never held a record.
+    /// Recovery finds missing epochs in the active segment's headers, so a new leader epoch, of which there may be
+    /// thousands at once, costs no extra sync. The file must exist, though: a folder without it counts as never
+    /// written.
     var needsEpochFile: Bool {
         guard !isEpochFileCurrent else { return false }
         return epochFileIsRightBelow < active.baseOffset || files.writtenEpochs < askedEpochsVersion
             || !(hadEpochFile || files.writtenEpochs > 0)
     }
 
-    /// Has the next flush write the file of the epochs, if its age holds back the recovery point.
+    /// Requests an epoch file write with the next flush, and returns true, if the file holds back the recovery point.
     ///
-    /// Above that point recovery takes damage for a torn write, and a rotten epoch for a true one (S4).
-    /// - Returns: whether a flush is worth it.
+    /// Above that point recovery takes corruption for a torn write, and a corrupt epoch for a valid one (S4).
     package func askForEpochFile() -> Bool {
         guard recoveryPoint < durableOffset else { return false }
         askedEpochsVersion = epochsVersion
         return true
     }
 
-    /// Up to where recovery need not look: all below is durable, and the file of the epochs is right there.
+    /// The offset below which all records are durable and the epoch file is correct.
     var recoveryPoint: Offset {
         isEpochFileCurrent ? durableOffset : max(0, min(durableOffset, epochFileIsRightBelow))
     }
 
-    /// The largest epoch in this log not above `epoch`, and where it ends (KIP-101, KIP-279).
+    /// Returns the largest epoch in this log not above `epoch`, and its end offset (KIP-101, KIP-279).
     ///
-    /// The epoch is `none` when everything in the log is newer, or the log is empty.
+    /// The epoch is `none` if the log is empty or has only newer epochs.
     package func endOffset(for epoch: LeaderEpoch) -> (epoch: LeaderEpoch, endOffset: Offset) {
         epochs.end(for: epoch, logEnd: logEndOffset) ?? (.none, logStartOffset)
     }
 
-    /// The epoch of the record at `offset`; `none` where that is not known.
+    /// Returns the epoch of the record at `offset`, or `none` if unknown.
     package func epoch(at offset: Offset) -> LeaderEpoch {
         offset >= logEndOffset ? .none : epochs.epoch(at: offset)
     }
 
-    // MARK: The end
+    // MARK: Closing and deletion
 
-    /// Closes the log; nothing works afterwards.
+    /// Closes the log.
     ///
-    /// - Parameter clean: whether all is made durable first, so that the next start can trust it.
+    /// - Parameter clean: whether to flush first, so that the next start can skip recovery.
     package func close(clean: Bool) throws(LogError) {
         guard refusal != .closed else { return }
         defer {
@@ -337,18 +322,18 @@ package final class Log {
         }
         guard clean else { return files.cancelSwaps() }
         if let refusal {
-            // Damage has its own marker; anything else is looked at when the log is next opened.
+            // Corruption has its own marker; any other failure needs recovery at the next opening.
             guard case .damaged = refusal else { throw refusal }
         }
         try flush()
         try health.watch { () throws(FileError) in try files.resolveSwap() }
-        // What remains of it after a failure, or a power loss, is no damage.
+        // Preallocated space that survives a failure or power loss is not corruption.
         if active.hasReserve { try? active.giveBackReserve() }
         active.writeIndex()
         closeProducers()
     }
 
-    /// Removes the log for good: renamed first, so that a crash leaves all of it or a leftover.
+    /// Deletes the log, renaming its folder first so that a crash leaves no partial log.
     package func delete() throws(LogError) {
         let renamed = try markDeleted()
         try io { () throws(FileError) in
@@ -357,10 +342,9 @@ package final class Log {
         }
     }
 
-    /// Renames the folder so that it counts as deleted, and returns its new path; what removes it
-    /// can take its time on another thread.
+    /// Renames the folder to `.delete` and returns its new path, for removal on another thread.
     ///
-    /// After a power failure the log may be back, unless the directory of the folder has been synced since.
+    /// A power loss may undo the rename until the parent directory is synced.
     package func markDeleted() throws(LogError) -> String {
         refusal = .closed
         recent.removeAll()
@@ -373,6 +357,5 @@ package final class Log {
     }
 }
 
-// Sendable: one owner at a time makes every call, and whoever hands a log over sees to it that the calls
-// before are done.
+// Sendable: one owner at a time makes every call, and completes its calls before handing the log over.
 extension Log: @unchecked Sendable {}

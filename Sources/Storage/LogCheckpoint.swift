@@ -1,18 +1,18 @@
 package import Essentials
 
-/// What a log directory remembers of one log beside the log itself.
+/// The checkpointed state of one log.
 package struct LogCheckpoint: Sendable, Hashable {
     /// Everything below was on stable storage; recovery checks what is above.
     package var recoveryPoint: Offset
-    /// The high watermark when it was last noted, never above the recovery point.
+    /// Never above the recovery point.
     package var highWatermark: Offset
-    /// Where the log starts, if not at its first segment's start.
+    /// `nil` if the log starts at its first segment's base offset.
     package var logStartOffset: Offset?
-    /// Everything below was compacted; `nil` for a log that never was, or when that is not known.
+    /// The end of the last compaction; `nil` if there was none or it is unknown.
     package var compactedTo: Offset?
-    /// How often the log had been truncated; an older checkpoint than that is not kept.
+    /// The log's generation; a checkpoint from before a truncation is ignored.
     package var generation: UInt64
-    /// Whether anything was known of producers when the log was closed in order, as far as that is known.
+    /// Whether the log may have had producer state when it was closed cleanly.
     package var hasProducers = true
 
     package init(
@@ -26,23 +26,21 @@ package struct LogCheckpoint: Sendable, Hashable {
         self.generation = generation
     }
 
-    /// What recovery must find, or report.
+    /// The offset that recovery must reach, or report corruption.
     var floor: Offset { max(recoveryPoint, highWatermark) }
 }
 
-/// Where logs note, durably, what must not be forgotten before they go on.
+/// Durably checkpoints the offsets of logs.
 package protocol LogCheckpointStore: AnyObject, Sendable {
-    /// The log in `folder` is about to be cut to `end`: nothing above that may count as known.
+    /// Lowers the log's checkpoints to `end` before a truncation.
     func willTruncate(_ folder: String, to end: Offset, generation: UInt64) throws(LogError)
-    /// The log in `folder` is to start at `offset` from now on; `nil`: where its first segment does.
+    /// Sets the log start offset; `nil` means the first segment's base offset.
     func setLogStart(_ folder: String, to offset: Offset?) throws(LogError)
-    /// The log in `folder` is to start at `offset`, unless it starts later already, or has been truncated
-    /// since `generation`: false then.
+    /// Raises the log start offset to `offset`; returns false if the log was truncated since `generation`.
     func raiseLogStart(
         _ folder: String, to offset: Offset, generation: UInt64
     ) throws(LogError) -> Bool
-    /// The log in `folder` is compacted up to `offset`, unless it has been truncated since `generation`:
-    /// false then.
+    /// Sets the end of compaction; returns false if the log was truncated since `generation`.
     func noteCompacted(
         _ folder: String, to offset: Offset?, generation: UInt64
     ) throws(LogError) -> Bool

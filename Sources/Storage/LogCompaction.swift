@@ -2,18 +2,17 @@ package import Essentials
 import NIOCore
 import Records
 
-/// What a compaction has to keep to beside the topic's policy.
+/// The parameters of a compaction other than the topic's policy.
 package struct CompactionOptions: Sendable {
     /// Milliseconds since 1970.
     package var now: Int64
-    /// The bytes that the map of keys may take (`log.cleaner.dedupe.buffer.size`).
+    /// The size of the offset map in bytes (`log.cleaner.dedupe.buffer.size`).
     package var memory = 128 << 20
-    /// How long what is known of a producer's sequences is kept after its last batch.
+    /// How long producer state is kept after a producer's last batch.
     package var producerRetention = Duration.seconds(86_400)
     /// Expired tombstones and markers are purged only below this offset, because a follower still copies the rest.
     package var purgeLimit = Offset.max
-    /// Called with the bytes that were read or are about to be written, and how far it is, from 0 to 1;
-    /// may wait, and throws to stop.
+    /// Called with the bytes read or about to be written, and the progress from 0 to 1; may block, or throw to cancel.
     package var pace: @Sendable (Int, Double) throws(LogError) -> Void = { _, _ in }
 
     package init(now: Int64) {
@@ -28,15 +27,15 @@ package struct CompactionSummary: Sendable, Hashable {
     package var segmentsBefore = 0
     package var segmentsAfter = 0
     package var keptRecords = 0
-    /// Records that a later one of the same key takes the place of.
+    /// Records removed because a later record has the same key.
     package var supersededRecords = 0
     package var removedTombstones = 0
     package var removedMarkers = 0
-    /// Records of transactions that were aborted.
+    /// Records removed because their transaction was aborted.
     package var abortedRecords = 0
-    /// Records that have no key, which a topic may have from before it was compacted; they are removed.
+    /// Records removed because they have no key, from before the topic was compacted.
     package var keylessRecords = 0
-    /// Where the next one begins.
+    /// Where the next compaction starts.
     package var endOffset: Offset = 0
 
     package init() {}
@@ -46,35 +45,33 @@ package struct CompactionSummary: Sendable, Hashable {
     }
 }
 
-/// One compaction of one log, off its owner's thread.
+/// One compaction of one log, run off the log owner's thread.
 ///
-/// First `prepare`, which finds out where the last record of each key lies; then `next` again and again,
-/// each time with what `Log.install` and `CompactedSegment.concludeSwap` do in between; then `finish`. The
-/// oldest segments come first: a tombstone is never gone before what it hides.
+/// Call `prepare`, then `next` repeatedly, installing each segment and concluding its swap, then `finish`. Segments are
+/// processed oldest first, so a tombstone is never removed before the records it deletes.
 ///
-/// A key's last record below `endOffset` stays, and all above that is left alone. Tombstones and markers
-/// stay for `CompactionPolicy.deleteRetention` after all that they are about is gone. Also without records
-/// the last batch of each producer stays, so that its sequences can be told from the log. Where a tombstone or marker
-/// is purged, what remains of its batch says so (`RecordBatchHeader.isPurged`).
+/// S9: each key's last record below `endOffset` is kept, as is everything above. Tombstones and markers outlive the
+/// records they refer to by `CompactionPolicy.deleteRetention`. Each producer's last batch is kept even if empty, to
+/// preserve its sequence. P24: a batch that lost a tombstone or marker is flagged (`RecordBatchHeader.isPurged`).
 package struct LogCompaction: ~Copyable {
     package let survey: CompactionSurvey
     package let policy: CompactionPolicy
     package let options: CompactionOptions
     package private(set) var summary = CompactionSummary()
-    /// Everything below is compacted in the end.
+    /// The end of the range to compact.
     package private(set) var endOffset: Offset
 
     private let need: CompactionNeed
     private let map: OffsetMap
     private var producers = ProducerEnds()
     private var fates: TransactionFates?
-    /// Producers of which transactional records were kept since their last marker.
+    /// Producers with transactional records kept since their last marker.
     private var unmarked: Set<Int64> = []
-    /// Markers that are not in the segment that is being written any more.
+    /// The markers removed from the current output segment.
     private var removedMarkers: Set<Offset> = []
-    /// The end of the last batch from which something was purged for the segment that is being written.
+    /// The end of the last purged batch in the current output segment.
     private var purgedEnd: Offset?
-    /// The segment that is next.
+    /// The index of the next source segment.
     private var nextItem = 0
     private var progress: CompactionProgress
 
@@ -87,7 +84,7 @@ package struct LogCompaction: ~Copyable {
         self.policy = policy
         self.options = options
         endOffset = need.endOffset
-        // A record takes more than an entry only when many of them share a batch that compresses well.
+        // A record is smaller than a map entry only in a batch that compresses well.
         map = OffsetMap(memory: options.memory)
         progress = CompactionProgress(
             totalBytes: need.cleanBytes + 2 * need.dirtyBytes, pace: options.pace)
@@ -95,14 +92,14 @@ package struct LogCompaction: ~Copyable {
 
     // MARK: The first pass
 
-    /// Reads what is dirty; false when there is nothing that can be compacted.
+    /// Builds the offset map from the dirty range; returns false if there is nothing to compact.
     ///
-    /// - Throws: `LogError.corruptBatch` and `missingRecords` when the log is damaged.
+    /// - Throws: `LogError.corruptBatch` or `missingRecords` if the log is corrupt.
     package mutating func prepare() throws(LogError) -> Bool {
         try survey.health.check()
-        // Ends the swap of an earlier compaction that had no room for that.
+        // Conclude a swap that an earlier compaction left unfinished on a full disk.
         try survey.health.watch { () throws(FileError) in try survey.files.concludeSwap() }
-        // While an earlier one is not at its end there can be no other.
+        // Only one swap may be in progress.
         try survey.health.watch { () throws(FileError) in
             try survey.files.endFailedSwap(permit: survey.permit)
         }
@@ -126,7 +123,7 @@ package struct LogCompaction: ~Copyable {
                     producers.note(header)
                     ? try note(header, batch, reader) : max(header.baseOffset, first)
                 guard let full else { continue }
-                // A segment that is done in part only is to be read again.
+                // The map is full. Stop at a segment boundary if possible, because a partly done segment is read again.
                 endOffset = isFirst ? full : item.baseOffset
             }
             isFirst = false
@@ -135,11 +132,11 @@ package struct LogCompaction: ~Copyable {
         return endOffset > first
     }
 
-    /// Notes a batch's keys; returns the offset of the first for which there was no room.
+    /// Adds a batch's keys to the map, and returns the offset of the first record that did not fit.
     private func note(
         _ header: RecordBatchHeader, _ batch: ByteBuffer, _ reader: CompactionReader
     ) throws(LogError) -> Offset? {
-        // Readers never see these records, so that they take the place of no other.
+        // Consumers never see these records, so they supersede nothing.
         guard !header.isControl, fates?.isAborted(header) != true else { return nil }
         var full: Offset?
         let (first, end) = (survey.firstDirty, endOffset)
@@ -157,14 +154,14 @@ package struct LogCompaction: ~Copyable {
         return full
     }
 
-    /// Reads on to where the fate of every transaction shows that has records in what is compacted.
+    /// Reads ahead to find the outcome of every transaction with records in the range to compact.
     private mutating func findFates(
         from start: CompactionSurvey.Item
     ) throws(LogError) -> TransactionFates {
         var fates = TransactionFates()
         for item in survey.items where item.baseOffset >= start.baseOffset {
             guard item.baseOffset < survey.committedEnd else { break }
-            // Further on only as far as it takes.
+            // Past the range, read only until all its transactions are decided.
             if item.baseOffset >= endOffset, fates.firstUndecided.map({ $0 >= endOffset }) ?? true {
                 break
             }
@@ -180,11 +177,11 @@ package struct LogCompaction: ~Copyable {
 
     // MARK: The second pass
 
-    /// Writes the next segment that differs from what it is made of; `nil` after the last.
+    /// Writes the next segment that differs from its sources, or returns `nil` after the last.
     ///
-    /// It is durable and counts if the process ends: it goes to `Log.install`, and then to
-    /// `CompactedSegment.concludeSwap`, whatever comes of that.
-    /// - Throws: besides what `prepare` does: `closed` when the log was truncated, or closed.
+    /// The segment is durable and its swap committed. Pass it to `Log.install`, and then call
+    /// `CompactedSegment.concludeSwap` regardless of the result.
+    /// - Throws: as `prepare`, and `closed` if the log was truncated or closed.
     package mutating func next() throws(LogError) -> CompactedSegment? {
         while nextItem < survey.items.count, survey.items[nextItem].baseOffset < endOffset {
             let first = survey.items[nextItem]
@@ -228,7 +225,7 @@ package struct LogCompaction: ~Copyable {
                 guard isCommitted else { throw .closed }
                 return segment
             } catch {
-                // A mark may be there that speaks of the file.
+                // During the commit, a swap marker may already refer to the file.
                 if !isCommitting { writer.discard() }
                 throw error
             }
@@ -300,11 +297,10 @@ package struct LogCompaction: ~Copyable {
         }
     }
 
-    /// Whether the batch may be the last of its producer, which tells the sequence that comes next.
+    /// Whether the batch may be its producer's last, which determines the next sequence.
     private func isLast(_ header: RecordBatchHeader) -> Bool {
         guard header.producerID >= 0 else { return false }
-        // For producers that the log has forgotten the age of their records decides, as it did when they
-        // were forgotten.
+        // For producers without state, the record's age decides, as it did for their expiry.
         let isKnown = survey.producers.contains(header.producerID)
         guard
             isKnown
@@ -327,7 +323,7 @@ package struct LogCompaction: ~Copyable {
     private mutating func judgeMarker(
         _ header: RecordBatchHeader, _ batch: ByteBuffer
     ) throws(RecordError) -> BatchVerdict {
-        // While records of the transaction are left, only the marker says that they were committed.
+        // Keep the marker while records of its transaction remain, because only it says that they were committed.
         guard unmarked.remove(header.producerID) == nil else { return .kept }
         if let horizon = header.deleteHorizon, horizon <= options.now {
             guard !isLast(header), header.nextOffset <= options.purgeLimit else { return .kept }
@@ -355,7 +351,7 @@ package struct LogCompaction: ~Copyable {
         let isPastHorizon = header.deleteHorizon.map { $0 <= options.now } ?? false
         var counts = summary
         let (map, end) = (map, endOffset)
-        // Records that a tombstone above `endOffset` deletes may still be there when its time is over.
+        // A tombstone above `endOffset` gets no horizon, because the records it deletes may outlive that.
         let horizon = header.nextOffset > end ? nil : newHorizon
         let filtered = try RecordBatches.filtering(batch, header, deleteHorizon: horizon) {
             record in
@@ -384,9 +380,9 @@ package struct LogCompaction: ~Copyable {
         return filtered
     }
 
-    // MARK: The end
+    // MARK: Completion
 
-    /// Notes, durably, how far the log is compacted; false when it was truncated meanwhile.
+    /// Durably checkpoints the end of compaction; returns false if the log was truncated meanwhile.
     package func finish() throws(LogError) -> Bool {
         guard let store = survey.store else { return true }
         return try store.noteCompacted(

@@ -1,25 +1,22 @@
 internal import Configuration
 
-/// How one log is laid out on disk; by default as topics have it that say nothing.
+/// The on-disk settings of one log, with the topic defaults.
 package struct LogConfig: Sendable, Hashable {
-    /// A segment that would grow past this many bytes is closed and a new one started; only a
-    /// single batch that is larger makes a larger segment (`segment.bytes`).
+    /// The size at which a segment is rolled; only a single larger batch exceeds it (`segment.bytes`).
     package var segmentBytes = NodeConfiguration.defaults.segmentBytes
-    /// A segment is closed when a batch is this much younger than the segment's first
-    /// (`segment.ms`); `nil`: however old it gets.
+    /// A segment is rolled when a batch is this much newer than its first (`segment.ms`); `nil` for no limit.
     package var segmentAge: Duration?
-    /// A segment is closed when one of its indexes has grown to so many bytes (`segment.index.bytes`).
+    /// The index size at which a segment is rolled (`segment.index.bytes`).
     package var maxIndexBytes = NodeConfiguration.defaults.segmentIndexBytes
     /// The bytes between two entries of the offset index (`index.interval.bytes`).
     package var indexIntervalBytes = NodeConfiguration.defaults.indexIntervalBytes
-    /// The most bytes of just-appended batches that are kept in memory for readers at the end; less
-    /// where many logs are open.
+    /// The maximum size of the in-memory cache of recent batches; less when many logs are open.
     package var tailBytes = 1 << 20
-    /// A segment of so many bytes is filled with zeros ahead of what is appended; `nil`: none is.
+    /// The segment size from which zeros are written ahead of appends; `nil` disables that.
     ///
-    /// Only if each append is synced: a sync is quicker that need not make a new size of the file durable.
+    /// Useful only if every append is synced: a sync is faster when the file size is unchanged.
     package var fillsAheadFrom: Int?
-    /// Whether there may be idempotent producers, whose sequences are followed.
+    /// Whether to track idempotent producers.
     package var tracksProducers = true
 
     package init() {}

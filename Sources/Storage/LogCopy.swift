@@ -1,18 +1,16 @@
 package import Essentials
 import Synchronization
 
-/// Copies a log to another log directory while it is written, and then takes its place there.
+/// Moves a live log to another log directory.
 ///
-/// `copy` as often as need be, each time with a new `Plan` from the log's owner; then the owner lets go of
-/// the log for a moment, and `finish` copies what is left and swaps. Which of the two counts, at each moment:
-/// - until the copy has the partition's name, durably, the old one: a folder whose name ends in `.future`
-///   is nobody's log, and the next start removes it;
-/// - from then on the copy, because it says that it was moved once more (`LogCopyOrder`); nothing was
-///   written to either in between, and nothing is before the old one has its name no more.
+/// Call `copy` repeatedly with a fresh `Plan`. Then the owner releases the log, and `finish` copies the rest and swaps.
+/// - Until the copy durably has the partition's name, the old log is authoritative; a start removes `.future` folders.
+/// - From then on the copy is, because its move count is higher (`LogCopyOrder`). Neither is written to until the old
+///   folder is renamed.
 ///
-/// One thread at a time may use it; `progress` is for any.
+/// Not thread-safe, except for `progress`.
 package final class LogCopy {
-    /// What a log consists of at a moment.
+    /// A snapshot of a log's segments.
     package struct Plan: Sendable {
         struct Part: Sendable {
             var name: SegmentName
@@ -22,13 +20,13 @@ package final class LogCopy {
         }
 
         var parts: [Part]
-        /// Whatever was copied before a truncation may be of no log any more.
+        /// A truncation invalidates everything copied before it.
         var generation: UInt64
 
         package var byteCount: Int { parts.reduce(0) { $0 + $1.size } }
     }
 
-    /// How far it has come; any thread.
+    /// The progress of a copy, readable from any thread.
     package final class Progress: Sendable {
         private let bytes = Mutex((copied: 0, total: 0))
 
@@ -52,7 +50,7 @@ package final class LogCopy {
     private let source: LogDirectory
     private let target: LogDirectory
     private let fileSystem: any FileSystem
-    /// What the copy's folder is called until it counts.
+    /// The name of the copy's folder until the swap.
     private let futureName: String
     private var copied: [SegmentName: Copied] = [:]
     private var generation: UInt64?
@@ -60,7 +58,7 @@ package final class LogCopy {
 
     private static let chunkBytes = 1 << 20
 
-    /// Makes the copy's folder.
+    /// Creates the copy's folder.
     package init(
         of folder: PartitionFolder, from source: LogDirectory, to target: LogDirectory,
         progress: Progress = Progress()
@@ -79,12 +77,12 @@ package final class LogCopy {
     private var sourcePath: String { "\(source.path)/\(folder.name)" }
     private var futurePath: String { "\(target.path)/\(futureName)" }
 
-    /// The bytes that `copy` would copy.
+    /// Returns the number of bytes left to copy.
     package func missing(of plan: Plan) -> Int {
         plan.parts.reduce(0) { $0 + $1.size - known($1, in: plan) }
     }
 
-    /// How much of a part is there already.
+    /// Returns the number of bytes of `part` already copied.
     private func known(_ part: Plan.Part, in plan: Plan) -> Int {
         guard plan.generation == generation, let copied = copied[part.name],
             copied.identity === part.identity
@@ -92,7 +90,7 @@ package final class LogCopy {
         return min(copied.size, part.size)
     }
 
-    /// Gives up.
+    /// Cancels the move and removes the copy.
     package func abandon() {
         do throws(LogError) {
             try target.removeFuture(futureName)
@@ -103,9 +101,9 @@ package final class LogCopy {
 
     // MARK: Copying
 
-    /// Copies what is missing of `plan`, durably.
+    /// Durably copies what is missing of `plan`.
     ///
-    /// - Parameter pace: called after each piece with its size; may wait, and may throw to end it.
+    /// - Parameter throttle: called with the size of each chunk; may block, or throw to cancel.
     package func copy(
         _ plan: Plan, pace: (Int) throws(LogError) -> Void = { _ in }
     ) throws(LogError) {
@@ -137,7 +135,7 @@ package final class LogCopy {
                     try pace(count)
                 }
             } catch {
-                // Retention or compaction may have taken or replaced it: the next plan tells.
+                // Retention or compaction may have removed or replaced the segment, which the next plan will show.
                 switch error {
                 case .io(let cause) where cause.isOfLostFile: break
                 case .missingRecords: break
@@ -149,7 +147,7 @@ package final class LogCopy {
         try target.health.watch { () throws(FileError) in try fileSystem.syncDirectory(futurePath) }
     }
 
-    /// Removes what is not in the plan any more.
+    /// Removes the files of segments that are no longer in the plan.
     private func removeForeign(_ plan: Plan) throws(LogError) {
         let names = Set(plan.parts.filter { known($0, in: plan) > 0 || $0.size == 0 }.map(\.name))
         try io { () throws(FileError) in
@@ -195,13 +193,12 @@ package final class LogCopy {
         try target.health.watch { () throws(FileError) in try new.sync() }
         if !part.isActive {
             try copySmallFiles { SegmentName($0) == part.name }
-            // Nobody needs these bytes in memory again, where they would push out what others read.
+            // Avoid evicting pages that consumers read.
             old.dropCache()
             new.dropCache()
         }
         if isChecked {
-            // Read back from the disk, where the system allows that, since the old segment is to be
-            // deleted.
+            // Read back from the disk where possible, because the source will be deleted.
             try check(new, part)
             new.dropCache()
         }
@@ -209,7 +206,7 @@ package final class LogCopy {
             identity: part.identity, size: part.size, isSealed: !part.isActive)
     }
 
-    /// Reads a copied segment, and compares the checksums of its batches.
+    /// Verifies the checksums of a copied segment.
     private func check(_ file: any File, _ part: Plan.Part) throws(LogError) {
         var scanner = BatchScanner(
             file, from: BatchPlace(position: 0, known: .baseOffset(part.name.baseOffset)),
@@ -225,7 +222,7 @@ package final class LogCopy {
         }
     }
 
-    /// Copies what lies beside the segments; what is lost of that can be made again from them.
+    /// Copies auxiliary files, which can be rebuilt from the segments if lost.
     private func copySmallFiles(_ isWanted: (String) -> Bool) throws(LogError) {
         try io { () throws(FileError) in
             for name in try fileSystem.contents(of: sourcePath)
@@ -238,7 +235,7 @@ package final class LogCopy {
         }
     }
 
-    /// Files that every folder has for itself, or that are left over from something.
+    /// Whether a file is specific to its folder or a leftover, and so is not copied.
     private static func isOwn(_ name: String) -> Bool {
         name == PartitionMetadata.fileName || name == DamageMarker.fileName
             || [".tmp", ".deleted", ".cleaned", ".swap", LogRecovery.anewSuffix].contains {
@@ -248,7 +245,7 @@ package final class LogCopy {
 
     // MARK: The swap
 
-    /// Compares the files on the target disk with what was copied, since the old log is deleted next.
+    /// Checks the file sizes on the target disk, because the old log is deleted next.
     private func checkFiles(of plan: Plan) throws(LogError) {
         for part in plan.parts {
             let path = "\(futurePath)/\(part.name.log)"
@@ -260,12 +257,11 @@ package final class LogCopy {
         }
     }
 
-    /// Copies the rest of a log that nobody uses, and puts the copy in its place.
+    /// Copies the rest of an idle log, and replaces the log with the copy.
     ///
-    /// - Parameter highWatermark: what is known to be committed.
-    /// - Returns: the name of the folder with the old log's files, for `LogDirectory.removeDeleted`;
-    ///   `nil` if the old directory has failed.
-    /// - Throws: when the log is still the one in the old directory; closed in order, if it could be.
+    /// - Returns: the old log's renamed folder, for `LogDirectory.removeDeleted`; `nil` if the old directory has
+    ///   failed.
+    /// - Throws: if the log remains in the old directory, closed cleanly if possible.
     package func finish(_ log: Log, highWatermark: Offset) throws(LogError) -> String? {
         guard let plan = log.copyPlan() else { throw .closed }
         try log.flush()
@@ -281,7 +277,7 @@ package final class LogCopy {
         }
         checkpoint.hasProducers = log.hasProducers
         try source.closeLog(log)
-        // Sealed segments are not read again, since nobody can use the partition until this is done.
+        // Skip verifying sealed segments, because the partition is unavailable until this is done.
         try copy(plan, checksSealed: false) { _ in }
         guard plan.parts.allSatisfy({ copied[$0.name]?.size == $0.size }) else {
             throw .unexpectedFile(sourcePath, reason: "its files changed while they were copied")
@@ -298,8 +294,7 @@ package final class LogCopy {
         do throws(LogError) {
             try target.adopt(futureName, as: folder.name, checkpoint)
         } catch {
-            // After the next start the copy may have the partition's name: the old log must be the one that
-            // counts then.
+            // The copy may have the partition's name after a restart, so give the old log a higher move count.
             metadata.moves += 1
             let (fileSystem, bytes) = (source.fileSystem, metadata.encoded)
             let failure = error
@@ -309,26 +304,26 @@ package final class LogCopy {
                         PartitionMetadata.fileName, in: sourcePath, with: bytes)
                 }
             } catch {
-                // The copy would count after the next start, without what is written here until then. Only a
-                // start compares both copies, so the directory must not be reopened before.
+                // The copy would win at the next start, without later writes. Only a start compares both copies, so the
+                // directory must not be reopened before.
                 source.health.fail(
-                    "a copy of \(folder) may be in force in \(target.path), and that it is not can't"
-                        + " be noted: \(error)", needsRestart: true)
+                    "a failed move of \(folder) may have left a newer copy in \(target.path),"
+                        + " and invalidating it failed: \(error)", needsRestart: true)
             }
             throw failure
         }
         do throws(LogError) {
             return try source.deleteLog(log)
         } catch {
-            // Without a mark of a clean stop nobody trusts what is there, should it turn up alone.
-            source.health.fail("a log that was moved away can't be deleted: \(error)")
+            // Without a clean-shutdown marker the old log is not trusted, even if it is later found alone.
+            source.health.fail("can't delete the source of a moved log: \(error)")
             return nil
         }
     }
 }
 
 extension Log {
-    /// What is to be copied to have all of the log; `nil` while it can't be used.
+    /// Returns the segments to copy, or `nil` while the log is unavailable.
     package func copyPlan() -> LogCopy.Plan? {
         guard refusal == nil else { return nil }
         return LogCopy.Plan(

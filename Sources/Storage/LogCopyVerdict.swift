@@ -1,22 +1,22 @@
-/// What becomes of one of several logs of a partition that a broker finds in several log directories at its start.
+/// What a starting broker does with each copy of a partition's log found in several log directories.
 ///
-/// There are several when a directory was out of use and the log was made anew elsewhere meanwhile, or when a crash
-/// cut a move short between its two renames. The copy that was made or moved last counts (`LogIdentity.order`),
-/// with one exception: what was made anew may be empty, and an older copy the only one with the records.
+/// Duplicates arise if the log was recreated elsewhere while a directory was offline, or if a crash interrupted a move.
+/// The copy created or moved last wins (`LogIdentity.order`), unless it is empty and an older copy may have the only
+/// records.
 package enum LogCopyVerdict: Equatable, Sendable {
-    /// It is the partition's log from now on.
+    /// Use it as the partition's log.
     case use
-    /// It is deleted: all of it is in the copy that counts, or its topic was deleted.
+    /// Delete it: the winning copy has all its records, or its topic was deleted.
     case delete
-    /// It is set aside: nothing shows that its records are anywhere else.
+    /// Keep it as a stray: nothing shows that its records exist elsewhere.
     case setAside
-    /// It stays where it is, and the partition has no log: which copy counts can't be read.
+    /// Leave it in place and the partition without a log, because a copy's identity is unreadable.
     case leave
 
     /// What was found in one directory.
     package enum Found: Sendable {
         case log(Copy)
-        /// There are records, and nobody can tell whose they are.
+        /// A log with records and an unknown identity.
         case unreadable
     }
 
@@ -29,7 +29,7 @@ package enum LogCopyVerdict: Equatable, Sendable {
         /// Whether the partition's records can be fetched from another broker.
         package var isLedElsewhere: Bool
         package var hasRecords: Bool
-        /// Whether records of it were committed, though they may have been deleted since.
+        /// Whether it had committed records, even if they were deleted since.
         package var hadRecords: Bool
 
         package init(
@@ -53,7 +53,7 @@ package enum LogCopyVerdict: Equatable, Sendable {
         }
     }
 
-    /// The verdict on each copy, in their order; at most one of them is `use`.
+    /// Returns the decision for each copy, in order; at most one is `use`.
     package static func verdicts(on found: [Found]) -> [LogCopyVerdict] {
         var copies: [Copy] = []
         for finding in found {
@@ -76,7 +76,7 @@ package enum LogCopyVerdict: Equatable, Sendable {
         let isOlder = { (left: Int, right: Int) in
             copies[left].identity.order < copies[right].identity.order
         }
-        // Of copies that nobody wants, the one that keeps the folder is removed like any other such log.
+        // If no copy is wanted, the one that keeps its folder is removed like any other unassigned log.
         guard let newest = wanted.max(by: isOlder) else { return copies.indices.first }
         let copy = copies[newest]
         guard !copy.hasRecords, !copy.hadRecords, !copy.isLedElsewhere else { return newest }

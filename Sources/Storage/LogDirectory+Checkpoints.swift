@@ -1,17 +1,16 @@
 package import Essentials
 import Synchronization
 
-/// What is noted of logs beside them, for the next start.
+/// Checkpoints for the next start.
 extension LogDirectory: LogCheckpointStore {
-    /// What is known of the log in `folder`.
+    /// Returns the checkpoint of the log in `folder`.
     package func checkpoint(of folder: String) -> LogCheckpoint {
         state.withLock { $0.logs[folder].noted.checkpoint }
     }
 
-    /// Notes, durably, up to where logs are durable, and their high watermarks.
+    /// Durably checkpoints recovery points and high watermarks, given `Log.checkpoint` results by folder.
     ///
-    /// Take each from `Log.checkpoint`; the folder is the key. One that was taken before a truncation
-    /// of its log is ignored.
+    /// A checkpoint taken before a truncation of its log is ignored.
     package func checkpoint(_ logs: [String: LogCheckpoint]) throws(LogError) {
         try update { table in
             for (folder, checkpoint) in logs
@@ -20,7 +19,7 @@ extension LogDirectory: LogCheckpointStore {
                 table.set(.highWatermark, of: folder, to: checkpoint.highWatermark)
             }
         }
-        // Here, since something is written now and then anyway.
+        // Piggyback on the periodic checkpoint.
         try writeRegister()
     }
 
@@ -31,13 +30,13 @@ extension LogDirectory: LogCheckpointStore {
         do throws(LogError) {
             try update { logs in
                 logs.setPhase(.open(generation: generation), of: folder)
-                // The records that take the place of compacted ones are not compacted.
+                // Records that replace compacted ones are dirty.
                 for file in [CheckpointFile.recoveryPoint, .highWatermark, .compacted] {
                     logs.lower(file, of: folder, to: end)
                 }
             }
         } catch {
-            // The log stays as it is, and what it says of itself is to be noted again.
+            // The log is not truncated, so its checkpoints remain valid.
             state.withLock { $0.logs.setPhase(before, of: folder) }
             throw error
         }
@@ -47,8 +46,7 @@ extension LogDirectory: LogCheckpointStore {
         try updateStart(of: folder) { $0.set(.logStart, of: folder, to: offset) }
     }
 
-    /// Like `update`; a log start that couldn't be noted isn't noted later with something else either,
-    /// since it is not in force.
+    /// Like `update`, but reverts the log start offset on failure, so that a later write does not persist it.
     private func updateStart(
         of folder: String, _ change: (inout LogTable) -> Void
     ) throws(LogError) {
@@ -66,7 +64,7 @@ extension LogDirectory: LogCheckpointStore {
     ) throws(LogError) -> Bool {
         var isCurrent = false
         try updateStart(of: folder) { logs in
-            // Whatever truncated the log has noted a start of its own, which may be lower.
+            // A truncation has checkpointed its own log start offset, which may be lower.
             isCurrent = logs[folder].phase.generation == generation
             guard isCurrent, offset > logs[folder].noted.logStart ?? -1 else { return }
             logs.set(.logStart, of: folder, to: offset)

@@ -1,9 +1,9 @@
 import Essentials
 import Synchronization
 
-/// What there is in the folders of a log directory, without opening the logs.
+/// Inspection of folders without opening their logs.
 extension LogDirectory {
-    /// The folders that hold a partition's log, sorted; the metadata log's is none of them.
+    /// Returns the sorted partition folders, excluding the metadata log.
     package func partitionFolders() throws(LogError) -> [PartitionFolder] {
         try io { () throws(FileError) in
             try Self.logFolders(in: path, fileSystem).filter { $0 != Self.metadataFolder }
@@ -11,14 +11,14 @@ extension LogDirectory {
         }
     }
 
-    /// The folders that were renamed for one reason, sorted.
+    /// Returns the sorted names of the renamed folders of one kind.
     func folders(_ kind: RenamedFolder) throws(LogError) -> [String] {
         try io { () throws(FileError) in
             try fileSystem.contents(of: path).filter { kind.matches($0) }
         }
     }
 
-    /// Whose the log in `folder` is; `nil` when neither its file nor a note of that can be read.
+    /// Returns the identity of the log in `folder`, or `nil` if neither its file nor the checkpoint has it.
     package func identity(of folder: String) throws(LogError) -> LogIdentity? {
         try readMetadata(of: folder).map { metadata, isFromFile in
             LogIdentity(
@@ -43,7 +43,7 @@ extension LogDirectory {
             do throws(FileError) {
                 bytes = try fileSystem.readFile("\(path)/\(folder)/\(PartitionMetadata.fileName)")
             } catch {
-                // The register has a copy. Without one the read is retried: a log of unknown identity would be
+                // The checkpoint has a copy. Without one the read is retried: a log of unknown identity would be
                 // quarantined (S15).
                 guard error.isUnreadable, entry.metadata != nil else { throw .io(error) }
             }
@@ -55,29 +55,27 @@ extension LogDirectory {
         return chosen
     }
 
-    /// Writes the file that says whose log is in `folder`, durably.
+    /// Durably writes `partition.metadata` in `folder`.
     func writeMetadata(_ metadata: PartitionMetadata, to folder: String) throws(LogError) {
         let bytes = metadata.encoded
         try health.watch { () throws(FileError) in
             try fileSystem.replaceFile(
                 PartitionMetadata.fileName, in: "\(path)/\(folder)", with: bytes)
         }
-        // The list of closed logs holds what the file said before.
+        // The `ClosedLog` summary has the file's old contents.
         state.withLock { $0.logs.forgetClosedLog(folder) }
     }
 
-    /// Writes the file that says whose log is in `folder` again, as it was noted.
+    /// Rewrites `partition.metadata` in `folder` from its checkpointed copy.
     package func repairMetadata(of folder: String) throws(LogError) {
         guard let metadata = try metadata(of: folder) else { return }
         try writeMetadata(metadata, to: folder)
     }
 
-    /// Whether a folder holds records that somebody may rely on, whatever else may be missing from it or
-    /// be damaged.
+    /// Whether a folder holds records that may have been acknowledged, even if it is incomplete or corrupt.
     ///
-    /// In one whose first flush a crash has cut short there may be records which nobody can rely on; see
-    /// `LogFolder.makeDurable`. A folder that can't be looked into counts as one that does: nobody may take
-    /// it for empty.
+    /// Records from before the first completed flush do not count; see `LogFolder.makeDurable`. An unreadable folder
+    /// counts as having records.
     package func hasRecords(_ folder: String) -> Bool {
         let directory = "\(path)/\(folder)"
         do throws(FileError) {
@@ -95,7 +93,7 @@ extension LogDirectory {
         }
     }
 
-    /// Whether there is nothing in the folder's segments, if it has any.
+    /// Whether all segments in the folder are empty.
     package func isEmpty(_ folder: String) -> Bool {
         let directory = "\(path)/\(folder)"
         do throws(FileError) {
@@ -108,13 +106,12 @@ extension LogDirectory {
         }
     }
 
-    /// Whether there is such a folder, or may be.
+    /// Whether the folder exists, or may exist.
     package func hasFolder(_ folder: String) -> Bool {
         (try? fileSystem.isDirectory("\(path)/\(folder)")) ?? true
     }
 
-    /// How many bytes have to be read and checked before the log in `folder` can be used, about; 0 for one that is
-    /// open, or being opened.
+    /// Estimates the bytes that recovery must check in `folder`; 0 if the log is open or opening.
     package func bytesToCheck(_ folder: String) -> Int {
         let entry = state.withLock { $0.logs[folder] }
         let directory = "\(path)/\(folder)"

@@ -1,18 +1,18 @@
 import Essentials
 import Synchronization
 
-/// Logs that are deleted: their folder gets another name first, so that a crash leaves a whole log or none.
+/// Log deletion, which renames the folder first so that a crash leaves a whole log or none.
 extension LogDirectory {
-    /// Deletes a log; returns what its folder is called now, for `removeDeleted` to remove.
+    /// Deletes a log, and returns its renamed folder for `removeDeleted`.
     package func deleteLog(_ log: Log) throws(LogError) -> String {
         guard let result = try deleteLogs([log]).first else { throw .closed }
         return try result.get()
     }
 
-    /// Deletes logs, however many, with the waits for the disk that one needs.
+    /// Deletes any number of logs with the syncs of one deletion.
     ///
-    /// - Returns: for each what its folder is called now, for `removeDeleted` to remove, or why it is still there.
-    /// - Throws: when it is not known whether they are deleted after a power failure.
+    /// - Returns: for each log, its renamed folder for `removeDeleted`, or the error.
+    /// - Throws: if the deletions may not be durable.
     package func deleteLogs(
         _ logs: [Log]
     ) throws(LogError) -> [Result<String, LogError>] {
@@ -52,7 +52,7 @@ extension LogDirectory {
         state.withLock { $0.logs[folder].phase.generation }
     }
 
-    /// Forgets logs whose folders have other names now, but not those that were made under the old names since.
+    /// Drops the checkpoints of deleted logs, unless a new log has been created under the same name.
     private func forget(
         _ deleted: [(folder: String, generation: UInt64?)]
     ) throws(LogError) {
@@ -64,20 +64,17 @@ extension LogDirectory {
         }
     }
 
-    /// The folders of deleted logs whose files are still there.
+    /// Returns the folders of deleted logs whose files still exist.
     package func deletedFolders() throws(LogError) -> [String] { try folders(.deleted) }
 
-    /// How many deleted logs are removed at a time: each file that goes may wait for the disk's latency, and in
-    /// different folders they need not wait for each other.
+    /// The number of logs removed in parallel, since each unlink may wait for the disk.
     private static let removalThreads = 8
 
     private final class Failures: Sendable {
         let all = Mutex<[(folder: String, error: LogError)]>([])
     }
 
-    /// Removes the files of deleted logs, several at a time.
-    ///
-    /// - Returns: those of which something is still there, and why.
+    /// Removes the files of deleted logs in parallel, and returns the failures.
     package func removeDeleted(_ folders: [String]) -> [(folder: String, error: LogError)] {
         let failures = Failures()
         let threads = min(Self.removalThreads, folders.count)
@@ -93,10 +90,10 @@ extension LogDirectory {
         return failures.all.withLock { $0 }
     }
 
-    /// Removes the files of a deleted log, however many there are.
+    /// Removes the files and checkpoints of a deleted log.
     ///
-    /// Nothing is noted of the log any more when this returns. If that fails the folder remains, empty:
-    /// it is what tells the next start that the log is not missing.
+    /// If the checkpoints cannot be written, the empty folder remains to show the next start that the log is not
+    /// missing.
     package func removeDeleted(_ folder: String) throws(LogError) {
         guard RenamedFolder.deleted.matches(folder) else { return }
         let directory = "\(path)/\(folder)"
@@ -109,13 +106,12 @@ extension LogDirectory {
                 }
             }
         }
-        // Writes the checkpoint files that there may have been no room for before.
+        // Writes any checkpoint files that a full disk has delayed.
         try update { _ in }
         try io { () throws(FileError) in try fileSystem.removeDirectory(directory) }
     }
 
-    /// Forgets what is still noted of logs that were deleted when the last process died, and notes of those
-    /// that were being set aside, or brought back, what belongs to them.
+    /// Repairs the checkpoints after a crash interrupted a deletion, quarantine or restore.
     package func forgetDeleted() throws(LogError) {
         let stems = Set(
             try (folders(.deleted) + folders(.future)).map { RenamedFolder.stem(of: $0) })
@@ -140,10 +136,10 @@ extension LogDirectory {
 
     // MARK: Copies from other directories
 
-    /// The folders of logs that were being copied here, and never got here as a whole.
+    /// Returns the folders of incomplete copies.
     package func futureFolders() throws(LogError) -> [String] { try folders(.future) }
 
-    /// Removes a copy that was given up.
+    /// Removes an abandoned copy.
     package func removeFuture(_ name: String) throws(LogError) {
         guard RenamedFolder.future.matches(name) else { return }
         try io { () throws(FileError) in
@@ -152,12 +148,12 @@ extension LogDirectory {
         }
     }
 
-    /// Makes a folder that is durable with all in it the log of a partition.
+    /// Makes a fully durable copy the log of a partition.
     func adopt(
         _ future: String, as folder: String, _ checkpoint: LogCheckpoint
     ) throws(LogError) {
         do throws(LogError) {
-            // First, or a crash would leave a log of which nothing is known to be durable.
+            // Checkpoint first, or a crash would leave a log without a recovery point.
             try update { logs in
                 logs.set(.recoveryPoint, of: folder, to: checkpoint.recoveryPoint)
                 logs.set(.highWatermark, of: folder, to: checkpoint.highWatermark)

@@ -1,11 +1,9 @@
 package import Essentials
 import Synchronization
 
-/// Opening, making and closing logs.
+/// Opening, creating and closing logs.
 extension LogDirectory {
-    /// Opens the log in a folder of this directory, making it if it isn't there.
-    ///
-    /// Several logs may be opened at a time, on different threads.
+    /// Opens the log in `folder`, creating it if needed; different logs may be opened concurrently.
     package func openLog(
         _ folder: String, config: LogConfig = LogConfig(),
         options: RecoveryOptions = RecoveryOptions()
@@ -20,7 +18,7 @@ extension LogDirectory {
         let (checkpoint, trust) = state.withLock { state in
             let entry = state.logs[folder]
             var checkpoint = entry.noted.checkpoint
-            // So that a checkpoint of another log, once in the same folder, isn't taken for this one's.
+            // A unique generation keeps out checkpoints of an earlier log in the same folder.
             checkpoint.generation = openings.add(1, ordering: .relaxed).newValue << 32
             checkpoint.hasProducers = entry.hasProducers
             state.logs.setPhase(.open(generation: checkpoint.generation), of: folder)
@@ -33,18 +31,17 @@ extension LogDirectory {
                 isSynced: trust.isUntouched && isSynced(folder), closed: trust.closed,
                 checkpoint: checkpoint, store: self, health: health, options: options)
         } catch {
-            // Nobody will close the log: whoever opens it next has to check it.
+            // The log will not be closed cleanly, so the next opening must recover it.
             state.withLock { $0.logs.setPhase(.unchecked, of: folder) }
             throw error
         }
     }
 
-    /// Makes the folder of a new log, with the id of the topic it belongs to, and opens it.
+    /// Creates and opens a new log.
     ///
-    /// Waits for no disk: after a power failure the log may be missing, in part or as a whole, until its
-    /// first flush is done. Nobody can have relied on anything in it before.
+    /// Does not sync: a power loss before the first flush may lose the log, but nothing in it was acknowledged.
     ///
-    /// - Parameter brokerEpoch: the registration under which it is made; see `LogIdentity.order`.
+    /// - Parameter brokerEpoch: the current broker epoch; see `LogIdentity.order`.
     package func createLog(
         _ folder: PartitionFolder, topicID: TopicID, brokerEpoch: BrokerEpoch = .none,
         config: LogConfig = LogConfig()
@@ -55,7 +52,7 @@ extension LogDirectory {
         let isNew = try health.watch { () throws(FileError) in
             let isNew = try fileSystem.makeDirectory(directory)
             state.withLock { state in
-                // If what follows fails, nobody knows what is in the folder.
+                // If the next steps fail, the folder's contents are unknown.
                 state.logs.setPhase(.unchecked, of: folder.name)
                 state.logs.setHasProducers(false, of: folder.name)
                 state.logs.setMetadata(metadata, of: folder.name)
@@ -65,14 +62,14 @@ extension LogDirectory {
             try file.write(array: metadata.encoded, at: 0)
             return isNew
         }
-        // What is noted under this name is of an earlier log.
+        // Existing checkpoints under this name belong to an earlier log.
         try update { $0.removeOffsets(of: folder.name) }
         return try openLog(folder.name, config: config, isNew: isNew).0
     }
 
-    /// Makes a log in place of one whose records are lost here, and opens it: damaged, from its start.
+    /// Creates and opens a replacement for a lost log, marked corrupt from its start.
     ///
-    /// Unlike a new one it is not taken for one that never had records, also not by a later start.
+    /// Unlike a new log, it is never taken for one that had no records, even after a restart.
     package func createMissingLog(
         _ folder: PartitionFolder, topicID: TopicID, brokerEpoch: BrokerEpoch = .none,
         config: LogConfig = LogConfig()
@@ -82,7 +79,7 @@ extension LogDirectory {
         try checkIsPartition(folder.name)
         try update { logs in
             logs.setMetadata(metadata, of: folder.name)
-            // At least one record was there, if no more is known.
+            // The log had at least one record.
             let known = logs[folder.name].noted.checkpoint
             guard known.floor == 0 else { return }
             logs.set(.highWatermark, of: folder.name, to: (known.logStartOffset ?? 0) + 1)
@@ -98,17 +95,17 @@ extension LogDirectory {
     func checkIsPartition(_ folder: String) throws(LogError) {
         guard folder == Self.metadataFolder else { return }
         throw .unexpectedFile(
-            "\(path)/\(folder)", reason: "that folder is the metadata log's, not a partition's")
+            "\(path)/\(folder)", reason: "that folder is reserved for the metadata log")
     }
 
-    /// Closes a log in order: all of it is durable afterwards, and the next start can trust it.
+    /// Flushes and closes a log cleanly, so that the next start can skip its recovery.
     package func closeLog(_ log: Log) throws(LogError) {
-        // Closed before: if that failed, not all of it is known to be durable.
+        // Already closed, and possibly not cleanly.
         if case .closed? = log.refusal { return }
         let isDamaged = log.refusal != nil
         try log.close(clean: true)
         let known = state.withLock { $0.logs[log.folder].metadata }
-        // Without it the next start looks into the folder.
+        // Without a summary the next start reads the folder.
         let closed: ClosedLog? =
             if isDamaged {
                 nil
@@ -118,9 +115,9 @@ extension LogDirectory {
                 try? ClosedLog(log)
             }
         state.withLock { state in
-            // Nothing is to be noted of a log that was deleted, or closed before.
+            // The log may have been deleted or closed already.
             guard case .open(let generation) = state.logs[log.folder].phase else { return }
-            // No marker says that recovery has stopped at a failed read.
+            // No marker records that recovery stopped at a failed read.
             let isUnchecked = isDamaged && log.wasOpenedUnreadable
             state.logs.setPhase(
                 isUnchecked ? .unchecked : .closed(generation: generation, closed), of: log.folder)
@@ -129,6 +126,5 @@ extension LogDirectory {
     }
 }
 
-/// Counts the logs that this process has opened, in whichever directory: what was under way in one of
-/// them is recognised in every other.
+/// Counts log openings across all directories, so that generations are unique in the process.
 private let openings = Atomic<UInt64>(0)

@@ -1,22 +1,20 @@
 package import Essentials
 
-/// A log that was set aside: no partition's, with all that was in it when it was one's.
+/// A quarantined log, which belongs to no partition but keeps all its files.
 package struct StrayLog: Hashable, Sendable {
-    /// What its folder is called now.
+    /// The folder's current name.
     package var name: String
-    /// What it was called.
+    /// The folder's original name.
     package var folder: PartitionFolder
-    /// `nil` when nobody can tell whose it is.
+    /// `nil` if unknown.
     package var topicID: TopicID?
 }
 
-/// Logs of which nothing shows that they may be deleted, and which are in the way of others, or belong
-/// to no partition that is known.
+/// Quarantine of logs that are in another log's way or belong to no known partition, but may not be deleted.
 ///
-/// Such a log's folder gets another name in the same directory, and what the directory has noted of the log
-/// is noted under that name. Nothing else changes, so that the log can be brought back.
+/// Only the folder and its checkpoint entries are renamed, so the log can be restored.
 extension LogDirectory {
-    /// Sets logs aside that are not open; durable when this returns.
+    /// Durably quarantines logs that are not open.
     package func setAside(_ folders: [PartitionFolder]) throws(LogError) -> [StrayLog] {
         var strays: [StrayLog] = []
         for folder in folders {
@@ -27,7 +25,7 @@ extension LogDirectory {
                     topicID: try writeNameIfCut(folder.name)?.topicID))
         }
         let renamed = strays
-        // First: after a crash in between, `forgetDeleted` gives the notes back to the folders.
+        // Checkpoint first: after a crash in between, `forgetDeleted` moves the entries back.
         try updateIfThereIsRoom { logs in
             for stray in renamed { logs.rename(stray.folder.name, to: stray.name) }
         }
@@ -40,7 +38,7 @@ extension LogDirectory {
         return strays
     }
 
-    /// Makes a log that was set aside the one in a partition's folder, of which there must be none.
+    /// Restores a stray as a partition's folder, which must not exist.
     package func bringBack(_ stray: StrayLog, as folder: PartitionFolder) throws(LogError) {
         try checkIsPartition(folder.name)
         try health.watch { () throws(FileError) in
@@ -48,15 +46,15 @@ extension LogDirectory {
             try fileSystem.syncDirectory(path)
         }
         try updateIfThereIsRoom { logs in
-            // If more is noted of the folder already, a log with more records was lost from there: that counts.
+            // Existing checkpoints of the folder take precedence: they describe a log that was lost from there.
             logs.rename(stray.name, to: folder.name)
-            // Nobody knows how the log was left, nor whether it has producers.
+            // It is unknown how the log was closed, and whether it has producer state.
             logs.setPhase(.unchecked, of: folder.name)
             logs.setHasProducers(true, of: folder.name)
         }
     }
 
-    /// Lets a log that was set aside say that it belongs to a topic.
+    /// Assigns a stray to a topic.
     package func claim(_ stray: StrayLog, for topicID: TopicID) throws(LogError) {
         var metadata = try metadata(of: stray.name) ?? PartitionMetadata(topicID: topicID)
         metadata.topicID = topicID
@@ -64,9 +62,7 @@ extension LogDirectory {
         try writeMetadata(metadata, to: stray.name)
     }
 
-    /// Where the new name can't hold all of the old one, the log itself has to say what that was.
-    ///
-    /// - Returns: what the log says of itself.
+    /// Stores the folder name in `partition.metadata` if the stray's name will truncate it, and returns the metadata.
     private func writeNameIfCut(_ folder: String) throws(LogError) -> PartitionMetadata? {
         guard var metadata = try metadata(of: folder) else { return nil }
         guard RenamedFolder.stem(for: folder) != folder else { return metadata }
@@ -75,7 +71,7 @@ extension LogDirectory {
         return metadata
     }
 
-    /// All logs that were set aside here.
+    /// Returns all strays in this directory.
     package func strays() throws(LogError) -> [StrayLog] {
         var strays: [StrayLog] = []
         for name in try folders(.stray) {

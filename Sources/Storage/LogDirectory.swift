@@ -2,25 +2,23 @@ package import Essentials
 import Glibc
 import Synchronization
 
-/// One of a node's log directories: a lock, the mark of a clean stop, what is known of each log in it, and the
-/// logs' folders.
+/// One of a node's log directories, with its lock, clean-shutdown marker, checkpoints and log folders.
 ///
-/// May be used from any thread; the calls that write block until that is durable. What it knows of the logs is
-/// one `LogTable`. The files are described in `README.md` beside this one.
+/// Thread-safe; calls that write block until the write is durable. `README.md` describes the files.
 package final class LogDirectory: Sendable {
     package static let lockFile = ".lock"
     package static let cleanShutdownFile = ".clean-shutdown"
 
-    /// The folder of the metadata log, which is no partition's and which the quorum looks after.
+    /// The folder of the metadata log, which the quorum manages.
     package static let metadataFolder = "__cluster_metadata-0"
 
     package let path: String
     package let fileSystem: any FileSystem
-    /// Turns bad when the directory's disk fails; nothing in it takes records then.
+    /// Fails when the directory's disk does, which stops appends to its logs and no others (S12).
     package let health = StorageHealth()
-    /// Whether the last process that used the directory stopped in order.
+    /// Whether the last process that used the directory shut down cleanly.
     package let wasCleanShutdown: Bool
-    /// The broker epoch that the last process noted when it stopped in order.
+    /// The broker epoch in the clean-shutdown marker.
     package let lastBrokerEpoch: BrokerEpoch?
     private let synced: Synced
     private let lock: any FileLock
@@ -28,11 +26,11 @@ package final class LogDirectory: Sendable {
 
     struct State {
         var logs: LogTable
-        /// Whether the directory was given back; nothing is written there any more.
+        /// Whether the directory was released; nothing is written afterwards.
         var isClosed = false
     }
 
-    /// Where all that an earlier process has left is durable.
+    /// Where the data left by an earlier process is known to be durable.
     private enum Synced {
         case nowhere
         /// In the folders that are on this file system.
@@ -42,7 +40,7 @@ package final class LogDirectory: Sendable {
         func contains(_ folder: String) -> Bool {
             switch self {
             case .nowhere: false
-            // Someone may have put the folder on another disk, by a link.
+            // The folder may be a link to another disk.
             case .on(let volume): volume.contains(folder)
             case .everywhere: true
             }
@@ -62,20 +60,20 @@ package final class LogDirectory: Sendable {
         state = Mutex(State(logs: logs))
     }
 
-    /// Opens the directory, making it if need be, and locks it against all others.
+    /// Opens and locks the directory, creating it if needed, and durably removes the clean-shutdown marker.
     ///
-    /// The mark of a clean stop is taken away, durably, before this returns.
-    /// - Throws: `LogError.inUse` when another process, or another part of this one, has it open.
+    /// - Throws: `LogError.inUse` if it is already open, in this process or another.
     package static func open(
         _ path: String, fileSystem: any FileSystem = .local
     ) throws(LogError) -> LogDirectory {
         try io { () throws(FileError) in try fileSystem.makeDirectories(path) }
+        // S13: one process locks a log directory.
         let lock = try io { () throws(FileError) in try fileSystem.lock("\(path)/\(lockFile)") }
         guard let lock else { throw .inUse(directory: path) }
         return try io { () throws(FileError) in
             let (mark, closed) = try takeMark(in: path, fileSystem)
             var synced = Synced.everywhere
-            // After a crash memory may be ahead of the disk, in any of the folders.
+            // After a crash the page cache may be ahead of the disk, in any folder.
             if mark?.unsettled.isEmpty != true {
                 if try !fileSystem.syncFileSystem(path) {
                     synced = .nowhere
@@ -96,12 +94,12 @@ package final class LogDirectory: Sendable {
         }
     }
 
-    /// Reads what the last process left when it stopped in order, and removes it: it is true only once.
+    /// Reads and removes the clean-shutdown marker and the list of closed logs.
     private static func takeMark(
         in path: String, _ fileSystem: any FileSystem
     ) throws(FileError) -> (mark: CleanShutdownMark?, closed: [String: ClosedLog]) {
         let bytes = try fileSystem.readFile("\(path)/\(cleanShutdownFile)")
-        // First, since the list is of no use without the mark.
+        // S5: the marker is removed first, so that a crash from now on is unclean. The list is ignored without it.
         try fileSystem.remove("\(path)/\(cleanShutdownFile)")
         for name in try fileSystem.contents(of: path) where name.hasSuffix(".tmp") {
             if try !fileSystem.isDirectory("\(path)/\(name)") {
@@ -119,7 +117,7 @@ package final class LogDirectory: Sendable {
         return (mark, ClosedLog.decode(list, checksum: checksum))
     }
 
-    /// The folders that hold a log, sorted, the metadata log's among them.
+    /// Returns the sorted log folders, including the metadata log.
     static func logFolders(
         in path: String, _ fileSystem: any FileSystem
     ) throws(FileError) -> [String] {
@@ -130,13 +128,12 @@ package final class LogDirectory: Sendable {
         return folders
     }
 
-    /// Whether all that is in `folder` is durable, if this process has written nothing there.
+    /// Whether `folder` is durable, provided that this process has not written there.
     func isSynced(_ folder: String) -> Bool { synced.contains("\(path)/\(folder)") }
 
-    /// Changes what is known of logs, and writes the checkpoint files that this changes before anyone else
-    /// goes on.
+    /// Changes the log table and writes the affected checkpoint files, under the lock.
     ///
-    /// - Parameter undo: what to take back when they can't be written.
+    /// - Parameter undo: reverts the change if the write fails.
     func update(
         _ change: (inout LogTable) -> Void, undo: (inout LogTable) -> Void = { _ in }
     ) throws(LogError) {
@@ -153,12 +150,12 @@ package final class LogDirectory: Sendable {
                 }
             }
         } catch {
-            // Without the lock, since whoever hears of it may come back here.
+            // Outside the lock, because failure observers may call back.
             throw health.noting(error)
         }
     }
 
-    /// Does what `update` does, on a full disk too: the files are written with the next change then.
+    /// Like `update`, but on a full disk leaves the write to the next update.
     func updateIfThereIsRoom(_ change: (inout LogTable) -> Void) throws(LogError) {
         do throws(LogError) {
             try update(change)
@@ -167,7 +164,7 @@ package final class LogDirectory: Sendable {
         }
     }
 
-    /// Writes whose the logs are, if that has changed.
+    /// Writes the partition metadata checkpoint if it has changed.
     func writeRegister() throws(LogError) {
         do throws(FileError) {
             try state.withLock { state throws(FileError) in
@@ -179,7 +176,7 @@ package final class LogDirectory: Sendable {
         }
     }
 
-    /// Writes and syncs a small file, and removes it again; a full disk passes.
+    /// Writes, syncs and removes a small file; a full disk passes.
     package func checkIsWritable() throws(LogError) {
         // The next opening removes a file with this suffix.
         let probe = "\(path)/.writable.tmp"
@@ -193,16 +190,14 @@ package final class LogDirectory: Sendable {
         }
     }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// Gives the directory back.
+    /// Releases the directory, and returns whether it wrote the clean-shutdown marker.
     ///
-    /// With `clean`, the mark of a clean stop is left if every log that was opened was closed with
-    /// `closeLog`. It names the logs that were not opened although they needed a check: the next start
-    /// doesn't trust those.
+    /// S5: the marker is written last, and only if `clean` is set and every opened log was closed with `closeLog`. It
+    /// lists the unopened logs that still need recovery.
     ///
-    /// - Parameter brokerEpoch: `none` if there was none in this run; the last one stays then.
-    /// - Returns: whether the mark was left.
+    /// - Parameter brokerEpoch: `none` keeps the previous marker's epoch.
     @discardableResult
     package func close(clean: Bool, brokerEpoch: BrokerEpoch = .none) throws(LogError) -> Bool {
         defer { lock.unlock() }

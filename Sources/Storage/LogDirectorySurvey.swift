@@ -1,18 +1,18 @@
 package import Essentials
 import Glibc
 
-/// Which of a broker's configured log directories it can use, by what formatting left in them.
+/// A broker's configured log directories, classified as usable or not by their `meta.properties`.
 package struct LogDirectorySurvey: Sendable {
     package struct Usable: Sendable {
         package var path: String
         package var properties: MetaProperties
     }
 
-    /// A directory whose disk, most likely, is broken or not mounted.
+    /// A directory whose disk is probably broken or not mounted.
     package struct Unusable: Sendable {
         package var path: String
         package var reason: String
-        /// As far as it could be read.
+        /// `nil` if it could not be read.
         package var directoryID: DirectoryID?
 
         package init(path: String, reason: String, directoryID: DirectoryID? = nil) {
@@ -25,14 +25,12 @@ package struct LogDirectorySurvey: Sendable {
     package private(set) var usable: [Usable] = []
     package private(set) var unusable: [Unusable] = []
 
-    /// Looks at the directories.
+    /// Checks the directories; an unformatted one counts as not mounted, and nothing is created in it.
     ///
-    /// One that is not formatted counts as not mounted: nothing is made in it.
     /// - Parameters:
-    ///   - required: the directory that the broker can't do without, as it holds its metadata log.
-    ///   - checksWriting: whether to write to each, too.
-    /// - Throws: when a directory is somebody else's, when the required one can't be used, and when none
-    ///   can.
+    ///   - required: the directory with the metadata log.
+    ///   - checksWriting: whether to test each directory with a write.
+    /// - Throws: if a directory belongs to another node or cluster, or if `required` or all directories are unusable.
     package init(
         of directories: [String], required: String, nodeID: NodeID, clusterID: String? = nil,
         checksWriting: Bool = false
@@ -46,7 +44,7 @@ package struct LogDirectorySurvey: Sendable {
                     directory, nodeID: nodeID, clusterID: clusterID)
                 clusterID = found.clusterID
                 properties = found
-                // Twice, because a directory that is left out now stays out until the next start.
+                // Retry once, because a directory that is excluded now stays excluded until the next start.
                 if checksWriting, (try? MetaProperties.verifyWritable(directory)) == nil {
                     try MetaProperties.verifyWritable(directory)
                 }
@@ -65,7 +63,7 @@ package struct LogDirectorySurvey: Sendable {
 }
 
 extension MetaPropertiesError {
-    /// Whether a disk that is broken or not mounted looks like this.
+    /// Whether a broken or unmounted disk can cause this error.
     fileprivate var mayBeTheDisk: Bool {
         switch self {
         case .notFormatted, .lost, .damaged: true
@@ -76,8 +74,7 @@ extension MetaPropertiesError {
 }
 
 extension FileError {
-    /// Whether other directories may be all right although this call failed so, and waiting for room, or
-    /// for other processes to need less, does not help.
+    /// Whether the error is specific to one disk, and not a full disk or an exhausted system resource.
     package var isOfOneDisk: Bool { Self.isOfOneDisk(code) }
 
     static func isOfOneDisk(_ code: Int32) -> Bool {

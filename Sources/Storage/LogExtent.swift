@@ -1,17 +1,17 @@
 package import Essentials
 import Records
 
-/// How much there is of a log that nobody has open.
+/// The size, last epoch and end offset of a log that is not open.
 package struct LogExtent: Hashable, Sendable {
     /// The bytes of all segments.
     package var size = 0
-    /// The newest leader epoch that it knows of.
+    /// The newest leader epoch.
     package var lastEpoch = LeaderEpoch.none
     package var logEndOffset: Offset = 0
 }
 
 extension LogDirectory {
-    /// Looks how much there is in a folder, as far as it can be read.
+    /// Returns the extent of the log in `folder`, as far as it is readable.
     package func extent(of folder: String) -> LogExtent {
         let directory = "\(path)/\(folder)"
         var extent = LogExtent()
@@ -27,7 +27,7 @@ extension LogDirectory {
         extent.logEndOffset = last.baseOffset
         // The last segment may be empty, and then the newest epoch is in one before it.
         for segment in segments.reversed() {
-            // The index leads to one of the last batches; without it, or if it is wrong, all are looked at.
+            // The index points near the end; if it is missing or wrong, scan the whole segment.
             let index = try? IndexFile.entries(
                 of: "\(directory)/\(segment.offsetIndex)", fileSystem: fileSystem)
             let start = Int(index?.last?.value ?? 0)
@@ -40,7 +40,7 @@ extension LogDirectory {
 }
 
 extension LogExtent {
-    /// Takes note of the sound batches from `start` on; false if there is none.
+    /// Includes the valid batches from `start` on; returns false if there is none.
     fileprivate mutating func extend(
         in path: String, from start: Int, _ fileSystem: any FileSystem
     ) -> Bool {
@@ -53,7 +53,7 @@ extension LogExtent {
         while case .batch(let header, _)? = try? scanner.next() {
             hasBatches = true
             logEndOffset = max(logEndOffset, header.nextOffset)
-            // The file that was read first may lack the newest, if the log was not closed in order.
+            // The epoch file may lack the newest epoch after an unclean shutdown.
             lastEpoch = max(lastEpoch, header.leaderEpoch)
         }
         return hasBatches

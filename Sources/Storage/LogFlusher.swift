@@ -1,14 +1,12 @@
 import Essentials
 
-/// Syncs the logs of one directory on threads of its own, together where many wait (group commit).
+/// Syncs the logs of one directory on dedicated threads, with group commit.
 ///
-/// All tickets for one log that wait when a thread gets to it cost one sync of each of its files. Of
-/// the logs that wait each thread takes the next, or one thread takes all of them and syncs the whole
-/// volume: whatever has lately been cheaper. When the volume takes long, because others have written
-/// much to it, other threads take from that thread what they can sync on their own.
+/// Waiting tickets for the same log are merged. Either each thread syncs the next log, or one thread syncs the whole
+/// volume for all of them, whichever has recently been faster. If a volume sync is slow because of other writers, the
+/// remaining threads take logs from it and sync them individually.
 ///
-/// A log with much to write waits for its turn behind those with little, and few such logs are synced at a time: a
-/// single record would else wait in the disk's queue for all that others write in bulk.
+/// Large flushes queue behind small ones and few run at a time, so that a single record does not wait for bulk writes.
 package final class LogFlusher: @unchecked Sendable {
     // `state` is only touched between `lock` and `unlock` of `condition`.
     private let condition = Condition()
@@ -22,24 +20,23 @@ package final class LogFlusher: @unchecked Sendable {
     private struct Waiting {
         var ticket: FlushTicket
         var completions: [Completion]
-        /// Whether it is one of those with much to write.
         var isLarge = false
     }
 
-    /// A sync of the volume that is going on, one at a time.
+    /// The volume sync in progress; there is at most one.
     private struct Together {
-        /// The logs it is for, but for those that were taken from it.
+        /// The logs it covers, minus those that other threads have taken.
         var logs: [(folder: ObjectIdentifier, waiting: Waiting)]
-        /// From when on it takes too long.
+        /// The deadline after which other threads take logs from it.
         var limit: MonotonicTime
     }
 
     private struct State {
-        /// The logs that wait and are not being synced, in order; their tickets keep them alive.
+        /// The queue of logs with small flushes; their tickets keep them alive.
         var order: ArraySlice<ObjectIdentifier> = []
-        /// Those of them with much to write.
+        /// The queue of logs with large flushes.
         var largeOrder: ArraySlice<ObjectIdentifier> = []
-        /// How many such logs are being synced, and how many may be at a time.
+        /// The number of large flushes in progress.
         var largeCount = 0
         let maxLargeCount: Int
         var waiting: [ObjectIdentifier: Waiting] = [:]
@@ -47,20 +44,20 @@ package final class LogFlusher: @unchecked Sendable {
         var busy: Set<ObjectIdentifier> = []
         var together: Together?
         var costs: FlushCosts
-        /// The threads that wait for something to do, and those of them that also look at the time.
+        /// The number of idle threads, and of those that wait for a volume sync's deadline.
         var sleepers = 0
         var watchers = 0
-        /// Whether one of them is to be woken once the lock is free, for which it would else only wait again.
+        /// Whether to wake a thread after unlocking; woken earlier, it would only block on the lock.
         var owesWake = false
         var isStopping = false
         var counts = Counts()
     }
 
-    /// What was done so far.
+    /// Cumulative sync counts.
     package struct Counts: Sendable {
-        /// Logs that were synced, each on its own.
+        /// Per-log syncs.
         package var alone = 0
-        /// Syncs of the volume, and the logs that these were for.
+        /// Volume syncs, and the logs they covered.
         package var together = 0
         package var logsTogether = 0
     }
@@ -71,8 +68,7 @@ package final class LogFlusher: @unchecked Sendable {
         case sleep(until: MonotonicTime?)
     }
 
-    /// - Parameter volume: what the directory is on, if that may be synced as a whole; opened before
-    ///   anything is written that is to be flushed.
+    /// - Parameter volume: the directory's volume, if it may be synced as a whole; open it before the first write.
     package init(volume: (any Volume)? = nil, threads count: Int = 2) {
         self.volume = volume
         state = State(maxLargeCount: max(1, count / 4), costs: FlushCosts(threads: count))
@@ -95,7 +91,7 @@ package final class LogFlusher: @unchecked Sendable {
         submit([(ticket, completion)])
     }
 
-    /// Performs all tickets as `submit` does one, and wakes one thread for them, which wakes others as needed.
+    /// Submits several tickets and wakes one thread, which wakes others as needed.
     package func submit(_ flushes: [Flush]) {
         condition.lock()
         guard !state.isStopping, !threads.isEmpty else {
@@ -118,13 +114,13 @@ package final class LogFlusher: @unchecked Sendable {
             state.waiting[folder] = Waiting(ticket: ticket, completions: [completion])
             if !state.busy.contains(folder) {
                 queue(folder)
-                // While the volume is being synced, this waits for the next time.
+                // During a volume sync, the log waits for the next round.
                 if state.together.map({ SystemClock.now >= $0.limit }) ?? true { wakeSoon() }
             }
         }
     }
 
-    /// Wakes a thread, if one sleeps, with the next `unlock`.
+    /// Wakes an idle thread at the next `unlock`.
     private func wakeSoon() { if state.sleepers > 0 { state.owesWake = true } }
 
     private func unlock() {
@@ -140,7 +136,7 @@ package final class LogFlusher: @unchecked Sendable {
         if isLarge { state.largeOrder.append(folder) } else { state.order.append(folder) }
     }
 
-    /// Ends the threads once all that was submitted is done; blocks until then.
+    /// Completes all submitted tickets and joins the threads.
     package func stop() {
         condition.lock()
         let wasStopping = state.isStopping
@@ -165,7 +161,7 @@ package final class LogFlusher: @unchecked Sendable {
                     condition.wait(until: limit)
                     state.watchers -= 1
                 } else {
-                    // Not for ever: until 2.41 the C library loses a signal in rare cases.
+                    // Use a timeout, because glibc before 2.41 occasionally loses a signal.
                     condition.wait(until: SystemClock.now + .seconds(1))
                 }
                 state.sleepers -= 1
@@ -176,8 +172,7 @@ package final class LogFlusher: @unchecked Sendable {
 
     private func nextStep() -> Step {
         if let together = state.together {
-            // Logs that come while the volume is synced are best left to its next sync, unless this one
-            // takes too long.
+            // Logs that arrive during a volume sync wait for the next one, unless this one exceeds its deadline.
             guard SystemClock.now >= together.limit else { return .sleep(until: together.limit) }
             guard let next = takeNext() ?? state.together?.logs.popLast() else {
                 return .sleep(until: nil)
@@ -186,7 +181,7 @@ package final class LogFlusher: @unchecked Sendable {
             return .one(next.folder, next.waiting)
         }
         let count = state.order.count
-        // Logs with much to write are not among those that are synced together, and must not wait for ever.
+        // Volume syncs exclude large flushes, which must not starve.
         if volume != nil, count > 1, state.largeCount > 0 || state.largeOrder.isEmpty,
             state.costs.prefersTogether(
                 count, besideMuch: state.largeCount > 0,
@@ -206,8 +201,7 @@ package final class LogFlusher: @unchecked Sendable {
     }
 
     private func takeNext() -> (folder: ObjectIdentifier, waiting: Waiting)? {
-        // One with much to write goes first if no other such is under way, so that those with little, which may come
-        // without end, do not hold it up for ever.
+        // A large flush goes first if none is in progress, so that a stream of small ones cannot starve it.
         if state.largeCount == 0, let folder = state.largeOrder.popFirst() { return take(folder) }
         if let folder = state.order.popFirst() { return take(folder) }
         guard state.largeCount < state.maxLargeCount else { return nil }
@@ -218,7 +212,7 @@ package final class LogFlusher: @unchecked Sendable {
         _ folder: ObjectIdentifier
     ) -> (folder: ObjectIdentifier, waiting: Waiting)? {
         guard let waiting = state.waiting.removeValue(forKey: folder) else {
-            invariant(false, "a log in the queue does not wait")
+            invariant(false, "a queued log has no pending flush")
             return nil
         }
         state.busy.insert(folder)
@@ -231,7 +225,7 @@ package final class LogFlusher: @unchecked Sendable {
         while let next = state.order.popFirst().flatMap(take) { together.logs.append(next) }
         together.limit = SystemClock.now + state.costs.limit(together.logs.count)
         state.together = together
-        // One thread has to notice if this takes too long.
+        // One thread must watch the deadline.
         if state.watchers == 0 { wakeSoon() }
         return .together(together.logs.map(\.waiting))
     }
@@ -248,7 +242,7 @@ package final class LogFlusher: @unchecked Sendable {
         state.counts.alone += 1
         if waiting.isLarge { state.largeCount -= 1 }
         release(folder)
-        // Threads that are to end wait until no log is being synced.
+        // Stopping threads wait until no log is being synced.
         if state.isStopping { condition.wakeAll() }
     }
 
@@ -276,7 +270,7 @@ package final class LogFlusher: @unchecked Sendable {
         if state.isStopping { condition.wakeAll() }
     }
 
-    /// The log may be synced again, and is if something came meanwhile.
+    /// Marks the log as idle, and requeues it if tickets arrived meanwhile.
     private func release(_ folder: ObjectIdentifier) {
         state.busy.remove(folder)
         if state.waiting[folder] != nil { queue(folder) }

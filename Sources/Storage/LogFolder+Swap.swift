@@ -1,54 +1,49 @@
 import Essentials
 import Records
 
-/// Replacing segments by a compacted one.
+/// The swap that replaces segments with a compacted one (S9: a crash leaves old or new).
 ///
-/// The order, and what a crash leaves:
+/// 1. The new segment is written to `<first>.log.cleaned` and synced with its directory entry. After a crash, the next
+///    start removes it.
+/// 2. The empty marker `<first>-<end>.swap` is created durably. This is the commit point: after a crash, the next start
+///    completes the swap from the marker's name.
+/// 3. On the log owner's thread, the first old segment's indexes are removed and the new file takes its name. The other
+///    old segments are retired: renamed now, and removed later.
+/// 4. Once those renames are durable, the marker is removed durably.
 ///
-/// 1. The new segment is written to `<first>.log.cleaned` and synced, name and all. Up to here the old
-///    segments count: the next start removes the file.
-/// 2. An empty file `<first>-<end>.swap` is made, durably. From here on the new segment counts: the next
-///    start goes through the rest of these steps. All that it needs to know is in the name, and the file
-///    with the batches is complete whenever that name is there.
-/// 3. On the log owner's thread the new file takes over the name of the first old segment, whose indexes
-///    go first, and the log reads from it. The other old segments are retired: renamed, and removed
-///    later.
-/// 4. When all those names are durable, the mark goes, durably.
+/// Steps 3 and 4 are idempotent. Renames between two syncs may become durable in any order, so every step ends with a
+/// sync; within step 3 the order is irrelevant, because the marker names the files to remove.
 ///
-/// Steps 3 and 4 may be gone through again and again. Names that change between two syncs of the folder
-/// may become durable in any order, which is why there is a sync after every step; only inside step 3
-/// the order does not matter, since the mark tells which files are to go.
-///
-/// While the mark is there, no other file may be given the name of a segment between `first` and `end`,
-/// or the next start would remove it. Whatever does so, which is truncating, calls `resolveSwap` first.
+/// While the marker exists, the next start would remove any new segment between `first` and `end`. Truncation therefore
+/// calls `resolveSwap` first.
 extension LogFolder {
     struct Swap: Equatable {
         var first: SegmentName
         var end: Offset
-        /// Whether the new segment has taken the place of the old ones.
+        /// Whether step 3 is done.
         var isInstalled: Bool
     }
 
-    /// Step 2: from now on the new segment counts; false when `permit` is withdrawn.
+    /// Step 2: commits the swap; returns false if `permit` was withdrawn.
     ///
-    /// When this throws, the mark may be there or not, and the new segment's file belongs to the swap,
-    /// which is called off here or by whoever comes next; the next start may find both, too.
+    /// If this throws, the marker may or may not exist. The new file then belongs to the swap, which this call or a
+    /// later one cancels, or the next start completes.
     func commitSwap(_ first: SegmentName, end: Offset, permit: UInt64) throws(FileError) -> Bool {
         try withState { state, fileSystem throws(FileError) in
             guard let path = state.path, self.permit == permit, state.swap == nil else {
                 return false
             }
-            // From here on nobody else removes the new file, without which the mark must not be.
+            // From here on only the swap may remove the new file, because the marker must not exist without it.
             state.swap = Swap(first: first, end: end, isInstalled: false)
             do throws(FileError) {
-                // The name of the new file, before the mark that speaks of it.
+                // The new file's entry must be durable before the marker that refers to it.
                 try fileSystem.syncDirectory(path)
                 _ = try fileSystem.open("\(path)/\(first.swap(to: end))", .create)
                 try fileSystem.syncDirectory(path)
             } catch {
-                // After a sync that failed nobody can tell what is on the disk: all of it stays.
+                // After a failed sync the state of the disk is unknown, so keep all files.
                 guard !error.isFailedSync else { throw error }
-                // Whether the mark was made or not: it has to be gone before anybody tries again.
+                // The marker, if it was created, must be gone before a retry.
                 try Self.endSwap(&state, fileSystem)
                 throw error
             }
@@ -56,14 +51,13 @@ extension LogFolder {
         }
     }
 
-    /// Step 3, the names; false when the swap was called off, or somebody is at the folder: whoever owns
-    /// the log does not wait for that.
+    /// Step 3: renames the files; returns false, without blocking, if the swap was cancelled or the folder is locked.
     func installSwap(_ first: SegmentName) throws(FileError) -> Bool {
         try withStateIfFree { state, fileSystem throws(FileError) in
             guard let path = state.path, let swap = state.swap, swap.first == first,
                 !swap.isInstalled
             else { return false }
-            // They would be taken for the new segment's, should that be of the same size.
+            // The old indexes would be accepted for a new segment of the same size.
             try fileSystem.remove("\(path)/\(first.offsetIndex)")
             try fileSystem.remove("\(path)/\(first.timeIndex)")
             try fileSystem.rename("\(path)/\(first.cleaned)", to: "\(path)/\(first.log)")
@@ -72,9 +66,9 @@ extension LogFolder {
         } ?? false
     }
 
-    /// Step 4, once the segments that are replaced are retired; calls the swap off if step 3 was not done.
+    /// Step 4, after the old segments are retired; cancels the swap if step 3 was not done.
     ///
-    /// - Parameter beforeEnd: may write files that only count if the swap is installed.
+    /// - Parameter beforeEnd: called only if the swap is installed, before the marker is removed.
     func concludeSwap(beforeEnd: () -> Void = {}) throws(FileError) {
         _ = try renameRetired()
         try withState { state, fileSystem throws(FileError) in
@@ -83,13 +77,13 @@ extension LogFolder {
         }
     }
 
-    /// Brings a swap to an end that failed to get there; before another is prepared, with `permit`.
+    /// Concludes a swap that failed earlier, before another is prepared with `permit`.
     func endFailedSwap(permit: UInt64) throws(FileError) {
         let isLeft = try withState { state, _ in self.permit == permit && state.swap != nil }
         if isLeft { try concludeSwap() }
     }
 
-    /// Brings a swap to one end or the other, and withdraws the permit of whoever prepares one.
+    /// Completes or cancels any swap, and withdraws the permit of a compaction in progress.
     func resolveSwap() throws(FileError) {
         if withdrawPermit() { try concludeSwap() }
     }
@@ -112,7 +106,7 @@ extension LogFolder {
 
     // MARK: After a crash
 
-    /// Goes through with the swaps that a crash interrupted; returns the files that are gone.
+    /// Completes the swaps that a crash interrupted, and returns the removed files.
     static func finishSwaps(
         in directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) -> [String] {
@@ -121,7 +115,7 @@ extension LogFolder {
         for name in names {
             guard let (first, end) = SegmentName.parseSwap(name) else { continue }
             let hasNew = names.contains(first.cleaned)
-            // Never without what takes their place.
+            // Never remove old segments without their replacement.
             let isComplete =
                 if hasNew { true } else {
                     try ends(first, in: directory, at: end, fileSystem)
@@ -149,7 +143,7 @@ extension LogFolder {
         return removed
     }
 
-    /// Whether the batches in the segment go on to `end`, as those of one that replaces others do.
+    /// Whether the segment's batches end at `end`, as the replacement's do.
     private static func ends(
         _ segment: SegmentName, in directory: String, at end: Offset, _ fileSystem: any FileSystem
     ) throws(FileError) -> Bool {

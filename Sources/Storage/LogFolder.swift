@@ -1,39 +1,37 @@
 import Synchronization
 
-/// Changes to a log's folder as a whole, which several threads make, one at a time: those that flush the
-/// log, and the log's owner.
+/// Serializes changes to a log's folder by the log's owner and the flusher threads.
 ///
-/// Each change holds a lock until the disk is done, even with a sync. An event loop that owns a log never
-/// waits for that lock: what it reads and writes here is kept outside.
+/// Each change holds a lock across its I/O, including syncs. An event loop that owns a log never waits for that lock:
+/// the state it accesses is kept outside.
 final class LogFolder: Sendable {
     private let fileSystem: any FileSystem
     private let state: Mutex<State>
-    /// The newest version of the leader epochs that is in their file, durably; it changes under the lock.
+    /// The version of the durable epoch file; changed under the lock.
     private let newestEpochs = Atomic<UInt64>(0)
-    /// Changes, under the lock, when whoever prepares a swap has to begin anew.
+    /// Incremented under the lock to invalidate a swap that is being prepared.
     private let newestPermit = Atomic<UInt64>(0)
-    /// Segments that the log has no more, and whose files are still called as before.
+    /// Segments dropped from the log whose files are not renamed yet.
     private let retired = Mutex<[SegmentName]>([])
 
     struct State {
         /// `nil` once the log is deleted.
         var path: String?
-        /// Whether the folder is there after a power failure, and says whose log is in it.
+        /// Whether the folder and its `partition.metadata` survive a power loss.
         var isDurable: Bool
-        /// A version that is written beside the file, and takes its place when it is durable.
+        /// The epoch file version in the temporary file, to be renamed once durable.
         var staged: UInt64?
-        /// A version that has taken the file's place, and has to become durable there.
+        /// The epoch file version that is renamed but not yet durable.
         var installed: UInt64?
         /// Whether the folder is on the file system that its log directory is on.
         var isOnVolume: Bool?
-        /// Segments that are being replaced.
+        /// The swap in progress.
         var swap: Swap?
     }
 
-    /// What the names of segments end in that are as good as gone.
     static let deletedSuffix = ".deleted"
 
-    /// - Parameter isDurable: whether the folder's own name, and what it says of itself, are durable.
+    /// - Parameter isDurable: whether the folder and its `partition.metadata` are durable.
     init(path: String, fileSystem: any FileSystem, isDurable: Bool) {
         self.fileSystem = fileSystem
         state = Mutex(State(path: path, isDurable: isDurable))
@@ -47,7 +45,7 @@ final class LogFolder: Sendable {
         try state.withLock { state throws(FileError) in try body(&state, fileSystem) }
     }
 
-    /// The same, if nobody else is at the folder now; `nil` otherwise.
+    /// Like `withState`, but returns `nil` if the lock is held.
     func withStateIfFree<T>(
         _ body: (inout State, any FileSystem) throws(FileError) -> T
     ) throws(FileError) -> T? {
@@ -56,7 +54,7 @@ final class LogFolder: Sendable {
 
     var permit: UInt64 { newestPermit.load(ordering: .acquiring) }
 
-    /// Withdraws the permit of whoever prepares a swap, and returns whether one is under way.
+    /// Invalidates any swap being prepared, and returns whether a committed one is in progress.
     @discardableResult
     func withdrawPermit() -> Bool {
         state.withLock { state in
@@ -67,9 +65,9 @@ final class LogFolder: Sendable {
 
     var writtenEpochs: UInt64 { newestEpochs.load(ordering: .acquiring) }
 
-    /// Replaces the file with the leader epochs, unless a newer version is there already.
+    /// Replaces the epoch file, unless it already has a newer version.
     ///
-    /// Without room for that there is none that counts, until the next time: the batches tell the epochs too.
+    /// On a full disk the file is emptied instead, and recovery derives the epochs from the batches.
     func writeEpochs(_ bytes: [UInt8], version: UInt64) throws(FileError) {
         try state.withLock { state throws(FileError) in
             guard let path = state.path, version > writtenEpochs else { return }
@@ -85,8 +83,7 @@ final class LogFolder: Sendable {
         }
     }
 
-    /// Empties the file with the leader epochs, durably, when there is no room for a new one: what an old
-    /// one says of records that have come since would be believed.
+    /// Durably empties the epoch file on a full disk, because stale epochs would be applied to newer records.
     private func emptyEpochs(
         in path: String, insteadOf failure: FileError
     ) throws(FileError) {
@@ -98,10 +95,9 @@ final class LogFolder: Sendable {
         try file.sync()
     }
 
-    /// Writes the leader epochs beside their file; in its place they come by `installEpochs`.
+    /// Writes the epochs to a temporary file, and returns whether `installEpochs` should follow.
     ///
-    /// - Returns: whether they are to be installed; not if a newer version is there already, or if there
-    ///   is no room for them, as with `writeEpochs`.
+    /// Returns false if the file has a newer version or the disk is full, as with `writeEpochs`.
     func stageEpochs(_ bytes: [UInt8], version: UInt64) throws(FileError) -> Bool {
         try state.withLock { state throws(FileError) in
             guard let path = state.path, version > writtenEpochs else { return false }
@@ -120,13 +116,13 @@ final class LogFolder: Sendable {
         }
     }
 
-    /// Replaces the file with the leader epochs by what was staged, and is durable by now.
+    /// Replaces the epoch file with the staged one, which must be durable by now.
     func installEpochs() throws(FileError) {
         try state.withLock { state throws(FileError) in
-            // The log was deleted meanwhile, or has written something newer itself.
+            // The log was deleted meanwhile, or has written a newer version itself.
             guard let path = state.path, let staged = state.staged else { return }
             state.staged = nil
-            // What was synced holds all that was written in the folder, and the folder itself.
+            // The volume sync covered the folder and its contents.
             state.isDurable = true
             try fileSystem.rename(
                 "\(path)/\(Self.stagedEpochs)", to: "\(path)/\(EpochCache.fileName)")
@@ -134,7 +130,7 @@ final class LogFolder: Sendable {
         }
     }
 
-    /// Takes note that everything in the folder is durable, what was installed among it.
+    /// Records that the whole folder is durable, including an installed epoch file.
     func noteSynced() {
         state.withLock { state in
             state.isDurable = true
@@ -146,7 +142,7 @@ final class LogFolder: Sendable {
 
     private static let stagedEpochs = "\(EpochCache.fileName).tmp"
 
-    /// Whether `volume`, always the same one, is what has to be synced for this folder.
+    /// Whether the folder is on `volume`, which must be the same in every call.
     func isOn(_ volume: any Volume) -> Bool {
         state.withLock { state in
             if let isOnVolume = state.isOnVolume { return isOnVolume }
@@ -157,27 +153,25 @@ final class LogFolder: Sendable {
         }
     }
 
-    /// Makes the names of the files in the folder durable.
+    /// Syncs the folder's directory entries.
     func sync() throws(FileError) {
         try state.withLock { state throws(FileError) in
-            // A flush that was under way when the log was deleted.
+            // The log may have been deleted during a flush.
             guard let path = state.path else { return }
             if try !makeDurable(&state) { try fileSystem.syncDirectory(path) }
         }
     }
 
-    /// Makes durable that the folder is there and whose it is, before anything in it counts.
+    /// Makes a new folder, its entries and `partition.metadata` durable; returns false if they already were.
     ///
-    /// A new log's folder is made without waiting for the disk, since nothing is lost with an empty log.
-    /// Before the leader epochs have a file this has been done: a folder without that file has never held
-    /// a record that somebody relies on.
-    /// - Returns: whether there was anything to do; the names in the folder are durable then, too.
+    /// A new log's folder is created without a sync. This runs before the epoch file is first written, so a folder
+    /// without that file never held an acknowledged record.
     @discardableResult
     private func makeDurable(_ state: inout State) throws(FileError) -> Bool {
         guard let path = state.path, !state.isDurable else { return false }
         let name = "\(path)/\(PartitionMetadata.fileName)"
         if let bytes = try fileSystem.readFile(name) {
-            // Written again, since nobody waited for the first time, and a failure might not be told.
+            // Rewrite it, because a writeback error of the first, unsynced write might go unreported.
             let file = try fileSystem.open(name, .readWrite)
             try file.write(array: bytes, at: 0)
             try file.sync()
@@ -188,17 +182,17 @@ final class LogFolder: Sendable {
         return true
     }
 
-    /// Takes note that the log has these segments no more, the oldest first.
+    /// Queues segments dropped from the log for renaming, oldest first.
     func retire(_ names: [SegmentName]) {
         retired.withLock { $0 += names }
     }
 
-    /// Renames the segments that were retired, whoever comes first, and returns how many.
+    /// Renames the retired segments, and returns how many.
     func renameRetired() throws(FileError) -> Int {
         try state.withLock { state throws(FileError) in
             guard let path = state.path else { return 0 }
             var count = 0
-            // The oldest first: what is left is always without a gap.
+            // Oldest first, so that the remaining segments have no gap.
             while let name = retired.withLock({ $0.first }) {
                 try fileSystem.remove("\(path)/\(name.offsetIndex)")
                 try fileSystem.remove("\(path)/\(name.timeIndex)")
@@ -217,9 +211,7 @@ final class LogFolder: Sendable {
         try fileSystem.remove("\(path)/\(name.log)\(Self.deletedSuffix)")
     }
 
-    /// Renames the folder; nothing is written there under its old name afterwards.
-    ///
-    /// That is durable when the directory has been synced that the folder is in.
+    /// Renames the folder and stops all further writes; durable once the parent directory is synced.
     func delete(renamedTo newPath: String) throws(FileError) {
         try state.withLock { state throws(FileError) in
             guard let path = state.path else { return }

@@ -1,15 +1,13 @@
 package import Essentials
 
-/// Whose log is in a folder.
+/// The identity of the log in a folder.
 package struct LogIdentity: Equatable, Sendable {
     package var topicID: TopicID
-    /// Tells which of a partition's logs in several directories counts: the one of the highest order.
+    /// Orders the copies of a partition's log in several directories; the highest wins.
     ///
-    /// A log that was made under a later registration of the broker is newer: its directory could not be
-    /// used when the broker registered, or was not the broker's.
+    /// A log created under a later broker epoch is newer: the other directory was unavailable at that registration.
     package var order: LogCopyOrder
-    /// Whether the log's own file says so; else it is what was noted of that file, perhaps when another
-    /// log was in the folder.
+    /// Whether this comes from the log's own file; the checkpointed copy may describe an earlier log in the folder.
     package var isFromFile: Bool
 }
 

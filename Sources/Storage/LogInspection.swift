@@ -2,13 +2,13 @@ package import Essentials
 package import NIOCore
 package import Records
 
-/// What is wrong with a file, in words for an operator.
+/// A problem with a file, described for an operator.
 package struct LogFinding: Sendable, Hashable {
     package var path: String
     package var problem: String
 }
 
-/// Walks over the batches of a segment's file, and changes nothing; for tools.
+/// A read-only iterator over the batches of a segment file, for tools.
 package struct SegmentFileReader {
     package struct Batch: Sendable {
         package var header: RecordBatchHeader
@@ -24,13 +24,13 @@ package struct SegmentFileReader {
     private let file: any File
     private var scanner: BatchScanner
 
-    /// - Parameter checksCRC: whether a batch with a wrong checksum ends the walk.
+    /// - Parameter checksCRC: whether a checksum mismatch ends the iteration.
     package init(
         _ path: String, checksCRC: Bool = true, fileSystem: any FileSystem = .local
     ) throws(LogError) {
         let fileName = path.split(separator: "/").last ?? ""
         guard let name = SegmentName(fileName), fileName == name.log else {
-            throw .unexpectedFile(path, reason: "segments are called by 20 digits and .log")
+            throw .unexpectedFile(path, reason: "a segment's name is 20 digits and .log")
         }
         self.path = path
         baseOffset = name.baseOffset
@@ -40,15 +40,15 @@ package struct SegmentFileReader {
         scanner = BatchScanner(file, from: 0, to: size, checksCRC: checksCRC, window: 1 << 20)
     }
 
-    /// The next batch; `nil` where the file ends.
+    /// Returns the next batch, or `nil` at the end of the file.
     ///
-    /// - Throws: `LogError.corruptBatch` where it does not end with a batch; then the walk is over.
+    /// - Throws: `LogError.corruptBatch` at an invalid batch, which ends the iteration.
     package mutating func next() throws(LogError) -> Batch? {
         switch try io({ () throws(FileError) in try scanner.next() }) {
         case .end:
             return nil
         case .flaw(let error, let position):
-            // The segment that is written may be filled with them ahead.
+            // The active segment may end in preallocated zeros.
             if try io({ () throws(FileError) in try file.hasOnlyZeros(from: position) }) {
                 return nil
             }
@@ -68,7 +68,7 @@ package struct SegmentFileReader {
     }
 }
 
-/// An offline look at everything in a partition's folder, or in a log directory.
+/// An offline check of a partition's folder or a whole log directory.
 package struct LogInspection {
     package private(set) var findings: [LogFinding] = []
     package private(set) var segmentCount = 0
@@ -83,7 +83,7 @@ package struct LogInspection {
         self.fileSystem = fileSystem
     }
 
-    /// Looks at all partitions in a log directory, or at one partition's folder.
+    /// Checks all partitions in a log directory, or one partition's folder.
     package mutating func inspect(_ directory: String) throws(LogError) {
         let names = try io { () throws(FileError) in try fileSystem.contents(of: directory) }
         if names.contains(where: { $0.hasSuffix(".log") }) {
@@ -102,7 +102,7 @@ package struct LogInspection {
         }
         for folder in known.sorted()
         where logs[folder].noted.highWatermark ?? 0 > 0 && !RenamedFolder.stray.matches(folder) {
-            report("\(directory)/\(folder)", "is missing, though records of it were committed")
+            report("\(directory)/\(folder)", "is missing, but had committed records")
         }
     }
 
@@ -119,14 +119,14 @@ package struct LogInspection {
         for name in segments {
             let path = "\(folder)/\(name)"
             guard let segment = SegmentName(name) else {
-                report(path, "is no segment: those are called by 20 digits and .log")
+                report(path, "is not a segment: a segment's name is 20 digits and .log")
                 continue
             }
             let base = segment.baseOffset
             if let end = expected, base < end || (base > end && !allowsGaps) {
                 report(path, "starts at offset \(base), but the segment before it ends at \(end)")
             }
-            // After damage nobody knows where the segment ends.
+            // The end of a corrupt segment is unknown.
             expected = try inspectSegment(path, at: segment, of: folder, &epochs)
         }
         if let end = expected, end < checkpoint.floor {
@@ -136,15 +136,15 @@ package struct LogInspection {
             let first = segments.first.flatMap({ SegmentName($0) }),
             first.baseOffset > start
         {
-            report(folder, "starts at offset \(first.baseOffset), but \(start) should be its first")
+            report(folder, "starts at offset \(first.baseOffset), but should start at \(start)")
         }
         try inspectEpochs(folder, epochs)
         if names.contains(DamageMarker.fileName) {
-            report(folder, "was found damaged when it was last opened")
+            report(folder, "was found corrupt when it was last opened")
         }
     }
 
-    /// Returns where the segment ends; `nil` when that can't be told.
+    /// Returns the segment's end offset, or `nil` if it is corrupt.
     private mutating func inspectSegment(
         _ path: String, at name: SegmentName, of folder: String, _ epochs: inout EpochCache
     ) throws(LogError) -> Offset? {
@@ -161,8 +161,8 @@ package struct LogInspection {
                 if header.baseOffset < end || (header.baseOffset > end && !allowsGaps) {
                     report(
                         path,
-                        "byte \(batch.position): offset \(header.baseOffset) follows where \(end)"
-                            + " should")
+                        "byte \(batch.position): batch starts at offset \(header.baseOffset),"
+                            + " expected \(end)")
                 }
                 if header.leaderEpoch < epochs.latest {
                     report(
@@ -189,7 +189,7 @@ package struct LogInspection {
         }
     }
 
-    // MARK: Beside the batches
+    // MARK: Auxiliary files
 
     private func indexInterval(
         _ folder: String, _ name: SegmentName
@@ -205,7 +205,7 @@ package struct LogInspection {
         return nil
     }
 
-    /// An index that is missing, or of an earlier size, is made anew and no finding.
+    /// A missing or stale index is not a finding, because it is rebuilt.
     private mutating func inspectIndex(
         _ index: SegmentIndex, _ interval: Int?, _ folder: String, _ name: SegmentName, size: Int
     ) throws(LogError) {
@@ -219,9 +219,9 @@ package struct LogInspection {
                 !bytes.isEmpty
             else { continue }
             if SegmentIndex.interval(ofFile: bytes) == nil {
-                report(path, "is damaged; it is made anew when the log is opened")
+                report(path, "is corrupt; it is rebuilt when the log is opened")
             } else if SegmentIndex.segmentSize(ofFile: bytes) == size, bytes != right {
-                report(path, "does not fit its segment; remove it, and it is made anew")
+                report(path, "does not match its segment; remove it to have it rebuilt")
             }
         }
     }
@@ -232,9 +232,9 @@ package struct LogInspection {
             return
         }
         guard let stored = EpochCache(decoding: bytes) else {
-            return report(path, "is damaged; it is made anew when the log is opened")
+            return report(path, "is corrupt; it is rebuilt when the log is opened")
         }
-        // The first may have started in what has been removed since.
+        // The first epoch may have started in a removed segment.
         for entry in found.entries.dropFirst() {
             let known = stored.entries.first { $0.epoch == entry.epoch }
             guard let known, known.startOffset != entry.startOffset,
@@ -249,7 +249,7 @@ package struct LogInspection {
 }
 
 extension SegmentIndex {
-    /// What the footer of an index file says; `nil` unless its checksum is right.
+    /// Returns the footer of an index file, or `nil` on a checksum mismatch.
     private static func footer(of bytes: [UInt8]) -> (size: Int, interval: Int)? {
         guard bytes.count >= 40 else { return nil }
         let crc = bytes.withUnsafeBytes {
@@ -268,7 +268,7 @@ extension SegmentIndex {
     static func segmentSize(ofFile bytes: [UInt8]) -> Int? { footer(of: bytes)?.size }
 }
 
-/// An index file's entries, as they are; for tools.
+/// Reads the raw entries of an index file, for tools.
 package enum IndexFile {
     /// Each entry as an offset, and a position in the segment or a timestamp.
     package static func entries(
@@ -277,12 +277,12 @@ package enum IndexFile {
         let fileName = String(path.split(separator: "/").last ?? "")
         guard let name = SegmentName(fileName),
             [name.offsetIndex, name.timeIndex].contains(fileName)
-        else { throw .unexpectedFile(path, reason: "it is no index of a segment") }
+        else { throw .unexpectedFile(path, reason: "it is not a segment index") }
         guard let bytes = try io({ () throws(FileError) in try fileSystem.readFile(path) }) else {
-            throw .unexpectedFile(path, reason: "it is not there, or too large")
+            throw .unexpectedFile(path, reason: "it is missing or too large")
         }
         guard SegmentIndex.interval(ofFile: bytes) != nil else {
-            throw .unexpectedFile(path, reason: "it is damaged; it is made anew when needed")
+            throw .unexpectedFile(path, reason: "it is corrupt, and is rebuilt when needed")
         }
         var buffer = ByteBuffer(bytes: bytes.dropLast(40))
         var entries: [(offset: Offset, value: Int64)] = []

@@ -1,4 +1,4 @@
-/// What has become of the log in a folder, as far as this process knows.
+/// The state of the log in a folder, as known to this process.
 ///
 /// ```
 /// inherited, abandoned ──┐              ┌─▶ closed ─▶ open …
@@ -7,32 +7,27 @@
 ///                             └─▶ unchecked, if it could not be opened
 /// ```
 enum LogPhase: Equatable {
-    /// There is no log in the folder that this process knows of, though something may be noted of one.
+    /// No log is known in the folder, though it may have checkpoints.
     case absent
-    /// An earlier process closed the log in order, and nobody has opened it since.
-    ///
-    /// With the log as it was then, unless that is not known or not true any more.
+    /// Closed cleanly by an earlier process and not opened since; with its summary, if still valid.
     case inherited(ClosedLog?)
-    /// An earlier process left the log without closing it, and nobody has opened it since.
+    /// Left unclosed by an earlier process and not opened since.
     case abandoned
-    /// The log is open, or being opened. What was asked for before the log's last truncation bears another
-    /// generation.
+    /// Open or opening; the generation changes with each truncation.
     case open(generation: UInt64)
-    /// This process closed the log in order. Checkpoints of the same generation are still true of it.
+    /// Closed cleanly by this process; checkpoints of the same generation are still valid.
     case closed(generation: UInt64, ClosedLog?)
-    /// A whole and durable copy of the log was moved here from another directory.
+    /// Moved here from another directory, complete and durable.
     case arrived
-    /// This process has made or brought back the folder, or has failed to open the log: nobody knows what
-    /// state its files are in.
+    /// Created or restored by this process, or failed to open; the state of its files is unknown.
     case unchecked
 
-    /// How far the files in a log's folder may be believed.
+    /// How far the files in a log's folder can be trusted.
     struct Trust: Equatable {
-        /// Whether the log was closed in order, so that nothing in it has to be checked.
+        /// Whether the log was closed cleanly and needs no recovery.
         var isClean: Bool
-        /// Whether this process has written nothing there: then what was made durable at its start is durable.
+        /// Whether this process has not written there, so that its sync at startup still covers the folder.
         var isUntouched: Bool
-        /// What the log was when it was closed.
         var closed: ClosedLog?
     }
 
@@ -40,13 +35,13 @@ enum LogPhase: Equatable {
         switch self {
         case .inherited(let closed): Trust(isClean: true, isUntouched: true, closed: closed)
         case .abandoned: Trust(isClean: false, isUntouched: true)
-        // The list of closed logs is for the next process; this one looks into the folder again.
+        // Summaries are for the next process; this one reads the folder again.
         case .closed, .arrived: Trust(isClean: true, isUntouched: false)
         case .absent, .open, .unchecked: Trust(isClean: false, isUntouched: false)
         }
     }
 
-    /// Whether the log was not closed in order and has to be checked when it is next opened.
+    /// Whether the log needs recovery when it is next opened.
     var needsCheck: Bool {
         switch self {
         case .abandoned, .unchecked: true
@@ -58,7 +53,7 @@ enum LogPhase: Equatable {
         if case .open = self { true } else { false }
     }
 
-    /// What the log was when it was closed, for the next process.
+    /// The log's summary, for the next process.
     var closed: ClosedLog? {
         switch self {
         case .inherited(let closed), .closed(_, let closed): closed
@@ -66,7 +61,7 @@ enum LogPhase: Equatable {
         }
     }
 
-    /// Tells a log that was opened by this process from earlier ones, and from itself before a truncation.
+    /// Distinguishes this opening from earlier ones, and from itself before a truncation.
     var generation: UInt64? {
         switch self {
         case .open(let generation), .closed(let generation, _): generation

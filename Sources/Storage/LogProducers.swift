@@ -1,6 +1,6 @@
 import Essentials
 
-/// All that a log keeps of its producers, in memory and beside its segments.
+/// A log's producer state, with its snapshot and transaction index files.
 struct LogProducers {
     var states = ProducerStates()
     var snapshots: ProducerSnapshots
@@ -11,17 +11,17 @@ struct LogProducers {
         transactions = TransactionIndexes(directory: directory, fileSystem: fileSystem)
     }
 
-    /// Whether there is nothing that a start would have to read.
+    /// Whether there is no state for a start to load.
     var isEmpty: Bool { states.isEmpty && transactions.isEmpty }
 
-    /// Sees to it that nothing of what was at `end` or above is found again, durably.
+    /// Durably removes the snapshots above `end`.
     mutating func prepareCut(to end: Offset) throws(FileError) {
         try snapshots.removeAll(above: end)
     }
 }
 
 extension LogRecovery {
-    /// What the log's producers were when it ended: from a snapshot, and from the batches after it.
+    /// Loads producer state from a snapshot and the batches after it.
     mutating func findProducers() throws(LogError) {
         var found = LogProducers(directory: directory, fileSystem: fileSystem)
         defer { producers = found }
@@ -30,7 +30,7 @@ extension LogRecovery {
             .compactMap { SegmentName($0)?.baseOffset }.sorted()
         found.snapshots = ProducerSnapshots(
             directory: directory, fileSystem: fileSystem, offsets: snapshots)
-        // Before anything is appended: it may be of records that were never acknowledged.
+        // Remove them before any append: they may describe records that were never acknowledged.
         try io { () throws(FileError) in try found.snapshots.removeAll(above: logEndOffset) }
         if report.outcome == .trusted, !checkpoint.hasProducers { return }
         var rebuild = ProducerRebuild(
@@ -46,7 +46,7 @@ extension LogRecovery {
                     .compactMap { SegmentName($0)?.baseOffset })
             found.transactions = indexes
         }
-        // The next start need not read as much again.
+        // Write a snapshot, so that the next start replays less.
         if let start = rebuild.replayedFrom, start < segments.last?.baseOffset ?? 0 {
             let last = try rebuild.lastBatch(before: logEndOffset)
             found.snapshots.write(

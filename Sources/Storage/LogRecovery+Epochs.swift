@@ -1,11 +1,11 @@
 import Essentials
 import Records
 
-/// Where the log's leader epochs begin, which is found out before any batch is judged by it.
+/// Recovery of leader epochs, which precedes the validation of batches against them.
 extension LogRecovery {
-    /// Goes by the epoch file, and by the headers of the batches that it may not know yet.
+    /// Derives the epochs from the epoch file and the headers of the batches that it may not cover.
     ///
-    /// - Parameter isClean: the file was written after the last batch was.
+    /// - Parameter isClean: whether the file was written after the last batch.
     mutating func findEpochs(isClean: Bool) throws(LogError) {
         let bytes = try? fileSystem.readFile("\(directory)/\(EpochCache.fileName)")
         storedEpochs = bytes.flatMap { EpochCache(decoding: $0) }
@@ -30,13 +30,13 @@ extension LogRecovery {
         loneLastEpoch = survey.loneLastEpoch
     }
 
-    /// Leaves what is true of the log as it was found.
+    /// Trims the epochs to the recovered log.
     mutating func finishEpochs() {
-        // Their records are lost, or they had none: nobody leads in them any more.
+        // Epochs past the end are lost or empty, and no longer have a leader.
         if report.outcome != .trusted { epochs.truncate(to: logEndOffset) }
         epochs.advanceStart(to: logStartOffset)
         lastBatchEpoch = logEndOffset > logStartOffset ? epochs.epoch(at: logEndOffset + -1) : .none
-        // Those above damage are still there; once it is cut off, the file is written anew.
+        // The records above the corruption still exist; their truncation rewrites the file.
         guard !report.isDamaged else { return }
         var stored = storedEpochs
         stored?.advanceStart(to: logStartOffset)
@@ -55,7 +55,7 @@ extension LogRecovery {
             var end = 0
             do throws(LogError) {
                 var scanner = try segment.scanner(from: segment.start, checksCRC: false)
-                // What follows damage in the segment is not read by anybody.
+                // Nothing reads the rest of a segment after corruption.
                 while case .batch(let header, let position) = try io({ () throws(FileError) in
                     try scanner.nextTryingTwice()
                 }) {
@@ -63,8 +63,8 @@ extension LogRecovery {
                     end = position + header.totalSize
                 }
             } catch {
-                // S15: epochs that were collected around a failed read are incomplete. Only a recovery that
-                // checks every segment, and ends the log at this place, may go on with them.
+                // S15: epochs collected around a failed read are incomplete. Only a recovery that checks every segment,
+                // and ends the log at this position, may use them.
                 guard locatesUnreadable, error.isUnreadable else { throw error }
                 failedReads[segment.baseOffset] = SegmentWalk.FailedRead(
                     position: end, error: error)
@@ -72,9 +72,9 @@ extension LogRecovery {
         }
     }
 
-    /// Whether each epoch starts where `cache`, which has no checksum, says.
+    /// Whether an epoch file without a checksum matches the batches.
     ///
-    /// Since epochs never fall along a log, the batches on both sides of each start tell.
+    /// Epochs never fall along a log, so checking the batches on both sides of each boundary suffices.
     private func fits(_ cache: EpochCache) throws(LogError) -> Bool {
         var before = LeaderEpoch.none
         for entry in cache.entries {
@@ -93,7 +93,7 @@ extension LogRecovery {
         return true
     }
 
-    /// The batch with the record at `offset`.
+    /// Returns the header of the batch that contains `offset`.
     private func batch(with offset: Offset) throws(LogError) -> RecordBatchHeader? {
         guard let segment = segments.last(where: { $0.baseOffset <= offset }) else { return nil }
         do throws(LogError) {

@@ -1,58 +1,57 @@
 import Essentials
 import Records
 
-/// Finds out what a log consists of when it is opened, and ends what a crash has interrupted.
+/// Determines a log's contents when it is opened, and completes operations that a crash interrupted.
 struct LogRecovery {
     let directory: String
     let config: LogConfig
     let fileSystem: any FileSystem
     private(set) var checkpoint: LogCheckpoint
     let isClean: Bool
-    /// The folder was just made, and there is nothing in it but whose it is; that may wait for the first flush.
+    /// Whether the folder was just created and has only `partition.metadata`.
     let isNew: Bool
-    /// All that is there is durable.
+    /// Whether all existing files are durable.
     let isSynced: Bool
     /// Whether to check the whole log and end it at the first unreadable batch; otherwise a failed read throws.
     ///
-    /// S15: either way no conclusion is drawn from a failed read. Nothing is truncated because of it, and
-    /// neither the damage marker nor the epoch file is written, so the next recovery starts from the same facts.
+    /// S15: neither case draws a conclusion from a failed read. Nothing is truncated, and neither the corruption marker
+    /// nor the epoch file is written, so the next recovery starts from the same facts.
     var locatesUnreadable = false
 
-    // What it finds.
+    // Results.
     var report = RecoveryReport()
     private(set) var segments: [Segment] = []
     var epochs = EpochCache()
     private(set) var logStartOffset = Offset(0)
     private(set) var logEndOffset = Offset(0)
     var lastBatchEpoch = LeaderEpoch.none
-    /// Segments above damage: left as they are, and no part of the log.
+    /// Segments above corruption, left on disk but not part of the log.
     private(set) var setAside: [SegmentName] = []
 
-    /// What the name of a segment ends in, after its usual name, that is to replace all others.
+    /// The suffix of the empty segment that replaces all others in a full truncation.
     static let anewSuffix = ".anew"
 
-    /// The log start that was noted lies above the log, and must not be found when that has grown.
+    /// Whether the checkpointed log start offset is above the log end, and must be cleared before the log grows.
     private(set) var isLogStartUntrue = false
 
-    /// What is known of producers.
     var producers: LogProducers
-    /// The names of the files that tell of them.
+    /// The names of the producer snapshot and transaction index files.
     private(set) var producerFiles: [String] = []
-    /// No batch from there on has a producer.
+    /// No batch from this offset on has a producer id.
     private(set) var quietFrom = Offset.max
 
     private var damageMarker: DamageMarker?
     var hasDamageMarker: Bool { damageMarker != nil }
-    /// Nothing but zeros follows the last good batch.
+    /// Whether only zeros follow the last valid batch.
     private var endsInZeros = false
-    /// See `findUncutSegment`.
+    /// See `findUntrimmedSegment`.
     private var uncutSegment: Offset?
     private(set) var hasEpochFile = false
-    /// What the epoch file said.
+    /// The contents of the epoch file.
     var storedEpochs: EpochCache?
-    /// The epoch that only the header of the last batch tells of, as far as headers were read.
+    /// The epoch of the last batch, if no other scanned header has it.
     var loneLastEpoch: LeaderEpoch?
-    /// Where the search for epochs could not read on, by the segments' base offsets.
+    /// The failed reads of the epoch scan, by segment base offset.
     var failedReads: [Offset: SegmentWalk.FailedRead] = [:]
 
     init(
@@ -84,8 +83,7 @@ struct LogRecovery {
             try findEpochs(isClean: false)
             try checkSegments()
             if let noted = checkpoint.logStartOffset, noted > logEndOffset, !report.isDamaged {
-                // The noted start can't be true, since no log starts above what is durable: the records
-                // below it count after all.
+                // No log starts above its durable end, so the checkpoint is wrong and the records below it are live.
                 checkpoint.logStartOffset = nil
                 isLogStartUntrue = true
                 try findEpochs(isClean: false)
@@ -115,7 +113,7 @@ struct LogRecovery {
         for name in names where name.hasSuffix(".log") {
             guard let segment = SegmentName(name) else {
                 throw .unexpectedFile(
-                    "\(directory)/\(name)", reason: "segments are named by 20 digits")
+                    "\(directory)/\(name)", reason: "a segment's name is 20 digits and .log")
             }
             bases.append(segment)
         }
@@ -155,7 +153,7 @@ struct LogRecovery {
         }
     }
 
-    /// Ends what a crash has interrupted, and returns the names of the files that there are then.
+    /// Completes interrupted swaps and full truncations, and returns the resulting file names.
     private mutating func finishChanges() throws(LogError) -> [String] {
         var names = try listFiles()
         if names.contains(where: { $0.hasSuffix(".swap") }) {
@@ -174,12 +172,12 @@ struct LogRecovery {
         try io { () throws(FileError) in try fileSystem.contents(of: directory) }
     }
 
-    /// Goes on with a start anew that was interrupted once it was in force, or forgets it.
+    /// Completes an interrupted full truncation if it was committed, and rolls it back otherwise.
     private mutating func finishStartingAnew(_ names: [String]) throws(LogError) {
         let prepared = names.filter { $0.hasSuffix(".log\(Self.anewSuffix)") }
         guard !prepared.isEmpty else { return }
         let old = names.filter { $0.hasSuffix(".log") }
-        // Without any other segment it is all there is, whatever became of the note.
+        // Without other segments the new one is the log, regardless of the checkpoint.
         let chosen = prepared.compactMap { SegmentName($0) }.first { name in
             name.baseOffset == checkpoint.logStartOffset || old.isEmpty
         }
@@ -190,8 +188,7 @@ struct LogRecovery {
             }
             if let chosen {
                 for name in old.reversed() { try fileSystem.remove("\(directory)/\(name)") }
-                // First: old segments that a crash brings back would be taken for the log, and not the new
-                // one.
+                // Sync first, or the next recovery could take restored old segments for the log.
                 try fileSystem.syncDirectory(directory)
                 try fileSystem.rename(
                     "\(directory)/\(chosen.log)\(Self.anewSuffix)",
@@ -214,10 +211,9 @@ struct LogRecovery {
         try end(RecoveredEnd(offset: start, cause: .endOfFiles), in: 0, at: 0, nil)
     }
 
-    // MARK: After a clean stop
+    // MARK: After a clean shutdown
 
-    /// Takes the log to be what it was when it was closed, without a look into its files; false if
-    /// anything speaks against that.
+    /// Restores the log from its summary without reading segments; returns false if the summary does not match.
     private mutating func restore(_ closed: ClosedLog) throws(LogError) -> Bool {
         guard let first = closed.segments.first, let last = closed.segments.last,
             closed.logEndOffset >= checkpoint.floor,
@@ -238,7 +234,7 @@ struct LogRecovery {
         logEndOffset = closed.logEndOffset
         lastBatchEpoch = closed.lastBatchEpoch
         if !closed.producerFiles.isEmpty {
-            // These files may have changed since; their names say for which offsets they are true.
+            // These files may have changed since; their names give the offsets for which they are valid.
             producerFiles = try listFiles().filter {
                 $0.hasSuffix(ProducerSnapshots.suffix) || $0.hasSuffix(TransactionIndexes.suffix)
             }
@@ -247,7 +243,7 @@ struct LogRecovery {
         return true
     }
 
-    /// Finds the end of the last segment; false if it is not what a clean stop leaves.
+    /// Finds the end of the last segment; returns false if it is inconsistent with a clean shutdown.
     private mutating func openTrusted() throws(LogError) -> Bool {
         guard let last = segments.last else { return false }
         do throws(LogError) {
@@ -264,21 +260,21 @@ struct LogRecovery {
         }
     }
 
-    // MARK: After anything else
+    // MARK: After an unclean shutdown
 
-    /// The number of the first segment that has to be checked: the one with the recovery point.
+    /// The index of the first segment to check, normally the one with the recovery point.
     var firstToCheck: Int {
-        // Below the log start there may be any of the segments whose removal was interrupted.
-        // What was found damaged is looked through from its start: the damage may be anywhere.
+        // Any segments may remain below the log start after an interrupted removal. A log marked corrupt is checked
+        // from its start, because the corruption may be anywhere.
         let known = max(
             hasDamageMarker || locatesUnreadable ? 0 : uncutSegment ?? checkpoint.recoveryPoint,
             checkpoint.logStartOffset ?? 0)
         return segments.lastIndex { $0.baseOffset <= known } ?? 0
     }
 
-    /// Looks whether zeros may follow the batches of the segment that ends with the recovery point.
+    /// Finds a segment that ends at the recovery point and may still have preallocated zeros.
     ///
-    /// It may have been the last one when that was noted. When it was cut, its index was written.
+    /// It may have been active at the checkpoint. A trimmed segment has matching index files.
     private mutating func findUncutSegment() {
         let end = checkpoint.recoveryPoint
         guard let index = segments.firstIndex(where: { $0.baseOffset == end }), index > 0,
@@ -287,15 +283,14 @@ struct LogRecovery {
         uncutSegment = segments[index - 1].baseOffset
     }
 
-    /// Makes the next reads come from the disk: after a failed sync memory may still hold what the disk
-    /// never got.
+    /// Drops the page cache, which after a failed sync may hold data that never reached the disk.
     private func dropCaches() throws(LogError) {
         for segment in segments[firstToCheck...] where segment.size > 0 {
             try io { () throws(FileError) in try segment.open() }.dropCache()
         }
     }
 
-    /// Checks every batch from the segment with the recovery point on, and ends the log where they do.
+    /// Verifies every batch from the first segment to check (S2), and ends the log after the last valid one (S3).
     private mutating func checkSegments() throws(LogError) {
         let first = firstToCheck
         var expected = segments[first].baseOffset
@@ -306,7 +301,7 @@ struct LogRecovery {
         for index in first..<segments.count {
             let segment = segments[index]
             guard segment.baseOffset == expected else {
-                // The first one starts where it is expected to, so that there is one before.
+                // The first segment starts at `expected`, so `index` is positive.
                 return try end(
                     RecoveredEnd(offset: expected, cause: .gap), in: index - 1,
                     at: segments[index - 1].size,
@@ -361,9 +356,9 @@ struct LogRecovery {
             nil)
     }
 
-    /// Lets the log end in the segment at `index`, at `position`, and does what that means for what follows.
+    /// Ends the log at `position` of the segment at `index`, and truncates or quarantines the rest.
     ///
-    /// - Parameter reason: what is wrong with what follows; `nil` if nothing does.
+    /// - Parameter reason: the problem with what follows; `nil` if nothing does.
     private mutating func end(
         _ end: RecoveredEnd, in index: Int, at position: Int, _ reason: LogError?
     ) throws(LogError) {
@@ -393,7 +388,7 @@ struct LogRecovery {
     private mutating func remove(
         _ rest: ArraySlice<Segment>, alsoTruncated torn: Int
     ) throws(LogError) {
-        // The newest first: a crash in between leaves no gap.
+        // Newest first, so that a crash leaves no gap.
         try io { () throws(FileError) in
             for segment in rest.reversed() { try segment.remove() }
             try fileSystem.syncDirectory(directory)
@@ -401,7 +396,7 @@ struct LogRecovery {
         report.outcome = .recovered(truncatedBytes: rest.reduce(torn) { $0 + $1.size })
     }
 
-    // MARK: What is kept beside the batches
+    // MARK: The log start
 
     private mutating func findLogStart(firstBase: Offset) {
         let start = RecoveredStart(
@@ -414,7 +409,7 @@ struct LogRecovery {
         }
     }
 
-    /// Goes on with a removal that was interrupted.
+    /// Completes an interrupted removal of segments below the log start offset.
     private mutating func removeObsoleteSegments() throws(LogError) {
         guard let kept = segments.lastIndex(where: { $0.baseOffset <= logStartOffset }), kept > 0
         else { return }

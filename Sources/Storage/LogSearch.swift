@@ -3,30 +3,30 @@ import Glibc
 import NIOCore
 import Records
 
-/// Something to be found in a log's segments, told apart from where and how they are read.
+/// A search in a log's segments, independent of the thread and the way in which they are read.
 protocol LogSearch<Answer>: Sendable {
     associatedtype Answer: Sendable
 
-    /// So many segments are looked at on another thread before the log is asked again.
+    /// The number of segments that one `ColdRead` covers.
     var segmentsAtOnce: Int { get }
-    /// What it means that no segment has it; `nil` when that may be.
+    /// The error if no segment has a result; `nil` if that is allowed.
     var failure: LogError? { get }
 
-    /// Begins anew, with the log as it is now.
+    /// Restarts the search on the log's current state.
     func begin(in log: Log) throws(LogError) -> LogRead<Answer>
-    /// Whether the log still holds the offsets that are looked at.
+    /// Whether the log still has the searched offsets.
     func isWithin(_ log: Log) -> Bool
-    /// The number of the first segment that need not be looked at, if `first` is looked at first.
+    /// Returns the index after the last segment to search, when starting at `first`.
     func segmentsEnd(in log: Log, from first: Int) -> Int
-    /// `false` when the segment can't hold it, by what is known of it without reading.
+    /// Returns false if in-memory state rules the segment out.
     func mayBeIn(_ segment: Segment) -> Bool
-    /// Where in the segment to begin, if that is known without the index.
+    /// Returns the start location if it is known without the index.
     func knownStart(in segment: Segment, of log: Log) -> BatchPlace?
-    /// Where in the segment to begin, by its index.
+    /// Returns the start location according to the index.
     func start(in index: SegmentIndex) -> BatchPlace
-    /// What there is in this segment; `nil` when the next one has to be looked at.
+    /// Searches one segment; returns `nil` to continue with the next.
     func look(in segment: SegmentReader) throws(LogError) -> Answer?
-    /// Takes note, in the log, of what was found in it.
+    /// Lets the search cache its result in the log.
     func note(_ answer: Answer, in log: Log)
 }
 
@@ -35,16 +35,14 @@ extension LogSearch {
     func note(_ answer: Answer, in log: Log) {}
 }
 
-/// One segment as a search sees it: the log's own on the log's thread, a copy on any other.
+/// A search's view of one segment: the original on the log's thread, a copy on any other.
 struct SegmentReader {
     private let segment: Segment
-    /// Whether the disk may be waited for; if not, what isn't in memory fails with
-    /// `FileError.wouldWait`.
+    /// Whether reads may block; otherwise uncached data fails with `FileError.wouldWait`.
     let waits: Bool
-    /// Where to begin, if that is known without the index.
     private let knownStart: BatchPlace?
 
-    /// A longer copy would keep a log's thread from its other work for too long.
+    /// A larger copy would block the log's thread for too long.
     private static let maxBytesAtOnce = 4 << 20
 
     init(_ segment: Segment, waits: Bool, start: BatchPlace? = nil) {
@@ -53,7 +51,7 @@ struct SegmentReader {
         knownStart = start
     }
 
-    /// The same segment, for a search that begins at `place`.
+    /// Returns a reader of the same segment that starts at `location`.
     func starting(at place: BatchPlace) -> SegmentReader {
         SegmentReader(segment, waits: waits, start: place)
     }
@@ -93,18 +91,17 @@ struct SegmentReader {
         return try io { () throws(FileError) in try segment.open() }
     }
 
-    /// Walks over the batches from the one at `place` on; only their headers are checked.
+    /// Returns a scanner from `location` that checks only headers.
     func scanner(from place: BatchPlace, epochs: EpochCache) throws(LogError) -> BatchScanner {
         BatchScanner(
             try file(), from: place, to: size, epochs: epochs, checksCRC: false, window: 1 << 16,
             waits: waits)
     }
 
-    /// The bytes at `position`; all of them must lie below `size`.
+    /// Returns a copy of the bytes at `position`, which must all lie below `size`.
     ///
-    /// A copy: no truncation can change what is being sent, and no event loop waits for the disk while it
-    /// sends. Sending from the file (`sendfile`) would halve the sender's work, but make the receiver's
-    /// larger by more than that, and slow both: see the benchmark `serve`.
+    /// With a copy, no truncation changes bytes being sent (S14) and no event loop blocks on the disk while sending.
+    /// `sendfile` would halve the sender's work but add more to the receiver's; see the `serve` benchmark.
     func bytes(at position: Int, count: Int) throws(LogError) -> ByteBuffer {
         let file = try file()
         guard waits || count <= Self.maxBytesAtOnce else { throw .io(.wouldWait) }
@@ -131,12 +128,12 @@ struct SegmentReader {
 }
 
 extension FileError {
-    /// Not in memory, and the disk was not to be waited for.
-    static let wouldWait = FileError("read at once", "", code: EAGAIN)
+    /// The data is not cached and the read may not block.
+    static let wouldWait = FileError("read without blocking", "", code: EAGAIN)
 }
 
 extension File {
-    /// Reads until `buffer` is full or the file ends; unless `waits`, only what is in memory.
+    /// Reads until `buffer` is full or the file ends; only from the page cache unless `waits`.
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at position: Int, waits: Bool
     ) throws(FileError) -> Int {
@@ -146,14 +143,14 @@ extension File {
     }
 }
 
-/// Looks for the first record with a timestamp of at least `timestamp`.
+/// Finds the first record with a timestamp of at least `timestamp`.
 struct TimeSearch: LogSearch {
     let timestamp: Int64
-    /// The record lies in here, or isn't found.
+    /// The range to search.
     let offsets: Range<Offset>
     let epochs: EpochCache
 
-    /// Most are passed over by their index alone.
+    /// Most segments are ruled out by their index alone.
     let segmentsAtOnce = 16
 
     var failure: LogError? { nil }

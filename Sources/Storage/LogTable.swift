@@ -1,31 +1,31 @@
 import Essentials
 
-/// All that a log directory knows of the logs in it: one entry for each folder, by its name.
+/// A log directory's state for each of its logs, by folder name.
 struct LogTable {
     struct Entry: Equatable {
         var phase = LogPhase.absent
-        /// What is in the checkpoint files, or is to be.
+        /// The current or pending contents of the checkpoint files.
         fileprivate(set) var noted = NotedOffsets()
-        /// What the log's own file said of whose it is, for when that file is damaged.
+        /// A copy of `partition.metadata`, in case that file is corrupt.
         fileprivate(set) var metadata: PartitionMetadata?
-        /// Whether something was known of producers when the log was closed, or may have been.
+        /// Whether the log may have had producer state when it was closed.
         var hasProducers = false
     }
 
     private(set) var entries: [String: Entry] = [:]
-    /// The checkpoint files that do not say, or may not say, what the entries do.
+    /// The checkpoint files that may differ from the entries.
     private(set) var outdated: Set<CheckpointFile> = []
-    /// Whether the file with the logs' owners may say something else than the entries.
+    /// Whether the partition metadata checkpoint may differ from the entries.
     private(set) var isRegisterOutdated = false
 
-    /// What nobody has noted anything of has an entry that says so.
+    /// An unknown folder has an empty entry.
     subscript(_ folder: String) -> Entry { entries[folder] ?? Entry() }
 
     var foldersWithOffsets: Set<String> {
         Set(entries.filter { $0.value.noted != NotedOffsets() }.keys)
     }
 
-    // MARK: What is noted
+    // MARK: Checkpoints
 
     mutating func set(_ file: CheckpointFile, of folder: String, to offset: Offset?) {
         guard self[folder].noted[file] != offset else { return }
@@ -33,7 +33,7 @@ struct LogTable {
         outdated.insert(file)
     }
 
-    /// Notes no more than `offset`, where more is noted.
+    /// Lowers a checkpointed offset to at most `offset`.
     mutating func lower(_ file: CheckpointFile, of folder: String, to offset: Offset) {
         if let noted = self[folder].noted[file], noted > offset {
             set(file, of: folder, to: offset)
@@ -42,19 +42,18 @@ struct LogTable {
 
     mutating func setMetadata(_ metadata: PartitionMetadata?, of folder: String) {
         var metadata = metadata
-        // The name under which it is noted says that.
+        // The entry's key has the folder name.
         metadata?.folder = nil
         guard self[folder].metadata != metadata else { return }
         entries[folder, default: Entry()].metadata = metadata
         isRegisterOutdated = true
     }
 
-    /// Forgets the offsets that are noted of a log.
     mutating func removeOffsets(of folder: String) {
         for file in CheckpointFile.allCases { set(file, of: folder, to: nil) }
     }
 
-    /// Notes the offsets of one folder under another name, except where something is noted there already.
+    /// Moves a folder's offsets to another name, keeping any that the new name already has.
     mutating func moveOffsets(of folder: String, to newName: String) {
         for file in CheckpointFile.allCases {
             guard let offset = self[folder].noted[file] else { continue }
@@ -63,13 +62,13 @@ struct LogTable {
         }
     }
 
-    // MARK: Logs that come and go
+    // MARK: Lifecycle
 
     mutating func setPhase(_ phase: LogPhase, of folder: String) {
         entries[folder, default: Entry()].phase = phase
     }
 
-    /// Forgets what a closed log was, since its files have changed.
+    /// Drops a closed log's summary after its files have changed.
     mutating func forgetClosedLog(_ folder: String) {
         switch self[folder].phase {
         case .inherited: setPhase(.inherited(nil), of: folder)
@@ -83,14 +82,13 @@ struct LogTable {
         entries[folder, default: Entry()].hasProducers = hasProducers
     }
 
-    /// A log is gone, and with it all that was known of it.
     mutating func remove(_ folder: String) {
         removeOffsets(of: folder)
         setMetadata(nil, of: folder)
         entries[folder] = nil
     }
 
-    /// A log's folder gets a new name; what state the log is in is not known under that.
+    /// Moves a log's checkpoints and metadata, but not its phase, to a new name.
     mutating func rename(_ folder: String, to newName: String) {
         setMetadata(self[folder].metadata, of: newName)
         moveOffsets(of: folder, to: newName)
@@ -99,7 +97,7 @@ struct LogTable {
 
     // MARK: Files
 
-    /// Reads what an earlier process has noted.
+    /// Reads the checkpoint files.
     init(reading directory: String, _ fileSystem: any FileSystem) throws(FileError) {
         for file in CheckpointFile.allCases {
             for (folder, offset) in try file.read(in: directory, fileSystem) {
@@ -111,7 +109,7 @@ struct LogTable {
         }
     }
 
-    /// Writes the checkpoint files that are outdated; those that can't be written stay so.
+    /// Writes the outdated checkpoint files; those that fail stay outdated.
     mutating func writeOffsets(
         in directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) {
@@ -121,7 +119,7 @@ struct LogTable {
         }
     }
 
-    /// Writes the file with the logs' owners, if it is outdated.
+    /// Writes the partition metadata checkpoint if it is outdated.
     mutating func writeRegister(
         in directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) {

@@ -1,16 +1,16 @@
 package import Essentials
 import Glibc
 
-/// What makes a directory one node's own: the `meta.properties` file that formatting leaves there.
+/// The `meta.properties` file, which formatting writes to bind a directory to one node and cluster.
 package struct MetaProperties: Hashable, Sendable {
     package static let fileName = "meta.properties"
-    /// The same once more, for when the first is damaged.
+    /// A backup copy, used if the file is corrupt.
     static let copyName = ".meta.properties.copy"
     private static let checksum = ChecksumLine(key: "crc32c=")
 
     package var clusterID: String
     package var nodeID: NodeID
-    /// Differs from directory to directory, also on one node (KIP-858).
+    /// Unique per directory, even within a node (KIP-858).
     package var directoryID: DirectoryID
 
     package init(clusterID: String, nodeID: NodeID, directoryID: DirectoryID) {
@@ -33,10 +33,10 @@ package struct MetaProperties: Hashable, Sendable {
             }
     }
 
-    /// The properties of a formatted directory that belongs to this node.
+    /// Returns the properties of a formatted directory that belongs to this node (S13).
     ///
-    /// - Parameter clusterID: the cluster it must belong to, where that is known.
-    /// - Throws: `MetaPropertiesError` when it is not formatted, damaged, or someone else's.
+    /// - Parameter clusterID: the expected cluster, if known.
+    /// - Throws: if the directory is unformatted or belongs to another node or cluster, or the file is corrupt.
     package static func check(
         _ directory: String, nodeID: NodeID, clusterID: String? = nil
     ) throws(MetaPropertiesError) -> MetaProperties {
@@ -55,7 +55,7 @@ package struct MetaProperties: Hashable, Sendable {
         return properties
     }
 
-    /// The folders of `directory` with records in them, sorted; none where that can't be told.
+    /// Returns the sorted folders of `directory` that have segments, ignoring errors.
     package static func logs(in directory: String) -> [String] {
         let fileSystem: any FileSystem = .local
         let folders = (try? fileSystem.contents(of: directory)) ?? []
@@ -89,7 +89,7 @@ package struct MetaProperties: Hashable, Sendable {
             throw .failed(path: path, doing: "open", code: code)
         }
         defer { close(descriptor) }
-        // Our file is under 200 bytes; the beginning of a larger one shows that it is another's.
+        // A valid file is under 200 bytes, so the start of a larger one suffices to reject it.
         var bytes = [UInt8](repeating: 0, count: 4_096)
         var count = 0
         while count < bytes.count {
@@ -112,7 +112,7 @@ package struct MetaProperties: Hashable, Sendable {
     ) throws(MetaPropertiesError) -> MetaProperties {
         guard let (content, _) = checksum.content(of: bytes) else {
             throw .damaged(
-                path: path, reason: "wrong checksum; without that line it counts as it is")
+                path: path, reason: "wrong checksum; remove that line to accept the file as it is")
         }
         let text = String(decoding: content, as: UTF8.self)
         var values: [Substring: Substring] = [:]
@@ -140,12 +140,10 @@ package struct MetaProperties: Hashable, Sendable {
             clusterID: cluster, nodeID: NodeID(node), directoryID: directory)
     }
 
-    /// Makes the directory if need be and writes the file there, replacing an older one whole.
-    ///
-    /// When this returns, the file is on stable storage.
+    /// Durably writes or replaces the file, creating the directory if needed.
     package func write(to directory: String) throws(MetaPropertiesError) {
         try makeDirectory(directory)
-        // The copy first: with the other a directory counts as formatted.
+        // Write the backup first, because the main file marks the directory as formatted.
         try write(file: directory + "/" + Self.copyName)
         try write(file: directory + "/" + Self.fileName)
         try syncDirectory(directory)
@@ -191,8 +189,7 @@ package struct MetaProperties: Hashable, Sendable {
 }
 
 extension MetaProperties {
-    /// Writes a file to `directory` and removes it, to find out whether this process can, and whether there
-    /// is room.
+    /// Writes and removes a file, to check that `directory` is writable and has free space.
     package static func verifyWritable(_ directory: String) throws(MetaPropertiesError) {
         let path = directory + "/.writable-\(getpid())"
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
@@ -212,15 +209,15 @@ extension MetaProperties {
     }
 }
 
-/// Why a directory may not be used by a node; prints as one line that says what to do.
+/// Why a node cannot use a directory; the description is one line that says what to do.
 package enum MetaPropertiesError: Error, Hashable, Sendable {
     case notFormatted(directory: String)
-    /// There are logs, and nothing that says whose they are.
+    /// The directory has logs but no `meta.properties`.
     case lost(directory: String, logs: [String])
     case otherCluster(directory: String, found: String, expected: String)
     case otherNode(directory: String, found: NodeID, expected: NodeID)
     case otherVersion(path: String, version: String)
-    /// It is not what we write; `reason` says why.
+    /// The file is corrupt or malformed.
     case damaged(path: String, reason: String)
     /// A system call failed; `code` is its `errno`.
     case failed(path: String, doing: String, code: Int32)
@@ -234,9 +231,9 @@ extension MetaPropertiesError: CustomStringConvertible {
                 + "configuration first"
         case .lost(let directory, let logs):
             "\(directory) holds logs (\(logs.prefix(3).joined(separator: ", "))"
-                + "\(logs.count > 3 ? " and \(logs.count - 3) more" : "")), but \(MetaProperties.fileName), which says whose "
-                + "they are, is missing; `millrace storage restore` with this node's configuration "
-                + "writes it again"
+                + "\(logs.count > 3 ? " and \(logs.count - 3) more" : "")), but \(MetaProperties.fileName) "
+                + "is missing; run `millrace storage restore` with this node's configuration to "
+                + "recreate it"
         case .otherCluster(let directory, let found, let expected):
             "\(directory) belongs to cluster \(found), but this is cluster \(expected); "
                 + "point the node at its own directory"
@@ -244,11 +241,11 @@ extension MetaPropertiesError: CustomStringConvertible {
             "\(directory) belongs to node \(found), but this is node \(expected); "
                 + "point the node at its own directory, or correct node.id"
         case .otherVersion(let path, let version):
-            "\(path) has version \(version.prefix(20)), and only version 1 is known here; "
+            "\(path) has version \(version.prefix(20)), but only version 1 is supported; "
                 + "use the release that wrote it"
         case .damaged(let path, let reason):
-            "\(path) is damaged (\(reason.prefix(60))); `millrace storage restore` with this node's "
-                + "configuration writes it again"
+            "\(path) is corrupt (\(reason.prefix(60))); run `millrace storage restore` with this node's "
+                + "configuration to recreate it"
         case .failed(let path, let doing, let code):
             "can't \(doing) \(path): \(systemMessage(code)); \(Self.fix(code))"
         }
@@ -256,7 +253,7 @@ extension MetaPropertiesError: CustomStringConvertible {
 
     private static func fix(_ code: Int32) -> String {
         switch code {
-        case EACCES, EPERM: "give this user the right to write there, or use another directory"
+        case EACCES, EPERM: "give this user write permission, or use another directory"
         case EROFS: "mount the file system for writing, or use another directory"
         case ENOSPC, EDQUOT: "free some space, or use another directory"
         default: "check the directory, or use another one"
@@ -268,7 +265,7 @@ private func systemMessage(_ code: Int32) -> String {
     String(cString: strerror(code))
 }
 
-/// Makes a directory and those above it; each is on stable storage when this returns.
+/// Durably creates a directory and its parents.
 private func makeDirectory(_ path: String) throws(MetaPropertiesError) {
     if mkdir(path, 0o755) == 0 {
         let parent = parent(of: path)

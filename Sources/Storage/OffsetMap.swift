@@ -1,31 +1,29 @@
 package import Essentials
 import Glibc
 
-/// Where the last record of each key lies, in memory of a fixed size.
+/// A fixed-size map from each key to the offset of its last record.
 ///
-/// A key is known by 128 bits of hash, so that an entry takes 24 bytes however long its key is. Open
-/// addressing: an entry is at the slot that its hash names, or in one of the next.
+/// Keys are stored as 128-bit hashes, so every entry takes 24 bytes. Uses open addressing with linear probing.
 package final class OffsetMap {
-    /// The bytes of one entry.
     package static let entrySize = 24
 
     private struct Entry {
         var key: KeyHash
-        /// One more than the offset; 0 for a slot that is free.
+        /// The offset plus one; 0 for a free slot.
         var place: Int64
     }
 
     private let entries: UnsafeMutableBufferPointer<Entry>
     private let hasher: KeyHasher
-    /// How many keys there is room for; nine tenths of the slots, so that searches stay short.
+    /// The maximum number of keys: 90 % of the slots, to keep probe sequences short.
     package let capacity: Int
     package private(set) var count = 0
 
-    /// - Parameter memory: the bytes that it may take; room for at least one key is taken anyway.
+    /// - Parameter memory: the size in bytes; the map always holds at least one key.
     package init(memory: Int, hasher: KeyHasher = .random()) {
         let slots = max(2, memory / Self.entrySize)
         capacity = max(1, slots - slots / 10 - 1)
-        // Zeros that take no memory before they are touched.
+        // `calloc` commits no memory until it is touched.
         let memory = calloc(slots, MemoryLayout<Entry>.stride)
         invariant(memory != nil, "no memory for \(slots) keys")
         entries = UnsafeMutableBufferPointer(
@@ -37,7 +35,7 @@ package final class OffsetMap {
         free(entries.baseAddress)
     }
 
-    /// Notes that the last record of `key` is at `offset`; false when there is no room for another key.
+    /// Sets the last offset of `key`; returns false if the key is new and the map is full.
     package func put(_ key: UnsafeRawBufferPointer, _ offset: Offset) -> Bool {
         let key = hasher.hash(key)
         let slot = slot(of: key)
@@ -50,7 +48,7 @@ package final class OffsetMap {
         return true
     }
 
-    /// Where the last record of `key` lies; `nil` for a key that was not put.
+    /// Returns the last offset of `key`, or `nil` if it is absent.
     package func offset(of key: UnsafeRawBufferPointer) -> Offset? {
         let place = entries[slot(of: hasher.hash(key))].place
         return place == 0 ? nil : Offset(place - 1)
@@ -61,7 +59,7 @@ package final class OffsetMap {
     private func slot(of key: KeyHash) -> Int {
         let count = UInt64(truncatingIfNeeded: entries.count)
         var slot = Int(truncatingIfNeeded: key.low.multipliedFullWidth(by: count).high)
-        // There is a free one.
+        // Terminates, because a slot is always free.
         while entries[slot].place != 0, entries[slot].key != key {
             slot += 1
             if slot == entries.count { slot = 0 }

@@ -8,7 +8,7 @@ package struct PartitionFolder: Hashable, Sendable {
         self.partition = partition
     }
 
-    /// The partition whose log is in a folder of this name; `nil` if no partition's is.
+    /// Parses a folder name; returns `nil` if it is not a partition's.
     package init?(_ name: String) {
         guard let dash = name.lastIndex(of: "-"), dash != name.startIndex else { return nil }
         let digits = name[name.index(after: dash)...]

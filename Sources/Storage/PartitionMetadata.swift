@@ -1,16 +1,16 @@
 import Essentials
 
-/// The file in a partition's folder that says which topic it belongs to, since names are used again.
+/// The file that binds a partition's folder to a topic id, because topic names are reused.
 struct PartitionMetadata: Equatable {
     static let fileName = "partition.metadata"
     private static let checksum = ChecksumLine(key: "crc32c: ")
 
     var topicID: TopicID
-    /// The registration of the broker under which the log was made; `none` where that is not known.
+    /// The broker epoch under which the log was created; `none` if unknown.
     var brokerEpoch = BrokerEpoch.none
-    /// How often it was moved from one directory to another since.
+    /// The number of moves between log directories since then.
     var moves: Int64 = 0
-    /// What the folder was called, where its present name does not say that any more.
+    /// The folder's original name, if its current name does not show it.
     var folder: String?
 
     init(topicID: TopicID, brokerEpoch: BrokerEpoch = .none, moves: Int64 = 0) {
@@ -32,7 +32,7 @@ struct PartitionMetadata: Equatable {
         self = metadata
     }
 
-    /// What the file says, and whether its checksum proves that; `nil` if that makes no sense.
+    /// Returns the metadata and whether a checksum verified it, or `nil` if the file is invalid.
     private static func read(_ bytes: [UInt8]) -> (metadata: PartitionMetadata, isProven: Bool)? {
         guard let (content, isChecked) = checksum.content(of: bytes) else { return nil }
         let lines = String(decoding: content, as: UTF8.self).split(separator: "\n")
@@ -50,18 +50,17 @@ struct PartitionMetadata: Equatable {
         return (metadata, isChecked)
     }
 
-    /// Which of two sources counts: the file in the folder, or what the log directory has noted of it.
+    /// Chooses between the folder's file and the checkpointed copy, which may describe an earlier log in the folder.
     ///
-    /// - Parameter file: `nil` if there is none, or it can't be read.
-    /// - Returns: also whether it is what the file says. A note may be of an earlier log in the folder.
+    /// - Parameter file: `nil` if it is missing or unreadable.
     static func choose(
         file: [UInt8]?, noted: PartitionMetadata?
     ) -> (metadata: PartitionMetadata, isFromFile: Bool)? {
         guard let (metadata, isProven) = file.flatMap({ read($0) }) else {
             return noted.map { ($0, false) }
         }
-        // A file without a checksum is an earlier release's, and a digit of it may have changed. If that
-        // release has made the log anew, it did so under a later registration than was noted.
+        // A file without a checksum is from an earlier release and may be corrupt. If that release had recreated the
+        // log, the file would have a later broker epoch than the checkpoint.
         guard let noted, !isProven, metadata.topicID != noted.topicID,
             metadata.brokerEpoch <= noted.brokerEpoch
         else { return (metadata, true) }
@@ -69,11 +68,11 @@ struct PartitionMetadata: Equatable {
     }
 }
 
-/// The file in which a log directory notes whose its logs are, for when a log's own file is damaged.
+/// A log directory's copy of all `partition.metadata` files, in case one is corrupt.
 enum PartitionRegister {
     static let fileName = "partition-metadata-checkpoint"
 
-    /// What is noted, by folder; nothing if the file is damaged: it is filled again as logs are opened.
+    /// Returns the entries by folder, or none if the file is corrupt; it is refilled as logs are opened.
     static func read(
         in directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) -> [String: PartitionMetadata] {

@@ -2,15 +2,15 @@ import Essentials
 import NIOCore
 import Records
 
-/// Finds out what a log's producers were at its end, from a snapshot and the batches after that.
+/// Rebuilds producer state from a snapshot and the batches after it (T4).
 struct ProducerRebuild {
     let segments: [Segment]
     let logEnd: Offset
-    /// Below, compaction may have changed the batches since a snapshot was taken.
+    /// Below this offset, compaction may have changed batches since a snapshot was taken.
     let compactedTo: Offset
 
     private(set) var states = ProducerStates()
-    /// From where on batches were looked at; `nil` if there was no need to.
+    /// The offset from which batches were replayed; `nil` if none were.
     private(set) var replayedFrom: Offset?
 
     init(segments: [Segment], logEnd: Offset, compactedTo: Offset? = nil) {
@@ -21,13 +21,12 @@ struct ProducerRebuild {
 
     private var logBase: Offset { segments.first?.baseOffset ?? logEnd }
 
-    /// Makes `states` those of the newest good snapshot, and of the batches after it.
+    /// Loads the newest valid snapshot into `states` and replays the batches after it.
     ///
-    /// Snapshots that are damaged, or of another log, are removed.
+    /// Snapshots that are corrupt or belong to another log are removed.
     /// - Parameters:
-    ///   - indexes: what is known of aborted transactions; made anew along with `states` from where the
-    ///     snapshot is, or left alone if `nil`.
-    ///   - quietFrom: from there on no batch has a producer.
+    ///   - indexes: the transaction indexes to rebuild along with `states`, or `nil` to skip them.
+    ///   - noProducersFrom: no batch from this offset on has a producer id.
     mutating func run(
         _ snapshots: inout ProducerSnapshots, indexes: inout TransactionIndexes?, quietFrom: Offset
     ) throws(LogError) {
@@ -56,7 +55,7 @@ struct ProducerRebuild {
         return try indexes?.adopt(summaries) ?? true
     }
 
-    /// Whether the snapshot was taken of this log, and of what is in it.
+    /// Whether the snapshot matches this log's contents.
     private func isTrue(_ snapshot: ProducerSnapshot) throws(LogError) -> Bool {
         guard let offset = snapshot.offset, offset >= logBase else { return false }
         guard offset > logBase else { return true }
@@ -95,7 +94,7 @@ struct ProducerRebuild {
             do throws(LogError) {
                 try replay(segment, from: start, &indexes)
             } catch {
-                // Damage in a segment that was not checked is found when it is read.
+                // Corruption in an unchecked segment is reported when the segment is read.
                 guard case .corruptBatch = error else { throw error }
             }
             if !isLast { segment.release() }

@@ -2,24 +2,22 @@ package import Essentials
 import NIOCore
 import Records
 
-/// What a partition knew of its producers at some offset, as a file keeps it (`.snapshot`).
+/// A partition's producer state at some offset, as stored in a `.snapshot` file.
 ///
-/// The file begins as Kafka's do, which know of each producer's last batch only: a version (2), a CRC-32C
-/// of all that follows it (4), the number of producers (4), and for each its id (8), epoch (2), last
-/// sequence (4), last offset (8), offset delta (4), timestamp (8), coordinator epoch (4) and the first
-/// offset of its open transaction (8). What else has to last follows: which log and offset it is of, the
-/// batches before the last, transactions that ended not long ago, and how long the transaction indexes
-/// are. Readers of Kafka's part need not look at it.
+/// The file starts in Kafka's format, which has only each producer's last batch: version (2), CRC-32C of the rest (4),
+/// producer count (4), and per producer its id (8), epoch (2), last sequence (4), last offset (8), offset delta (4),
+/// timestamp (8), coordinator epoch (4) and open transaction's first offset (8). An extension follows, which readers of
+/// Kafka's part can ignore: the log and offset, earlier batches, recently ended transactions, and transaction index
+/// summaries.
 package struct ProducerSnapshot: Sendable, Equatable {
-    /// The batch before the snapshot's offset, by which a snapshot of another log, or of one that has been
-    /// truncated since, is told.
+    /// The batch before the snapshot's offset, which detects a snapshot of another or a since truncated log.
     struct LastBatch: Sendable, Equatable {
         var baseOffset: Offset
         var leaderEpoch: LeaderEpoch
         var crc: UInt32
     }
 
-    /// Where the log ended; `nil` in a file that Kafka wrote.
+    /// The log end offset; `nil` in a file that Kafka wrote.
     package internal(set) var offset: Offset?
     /// `nil` if the log was empty, or it isn't known.
     var lastBatch: LastBatch?
@@ -46,7 +44,7 @@ extension ProducerSnapshot {
     private static let magic: UInt32 = 0x4d4c_5053  // "MLPS"
     private static let extensionVersion: Int16 = 1
 
-    /// The file's bytes; equal states give equal ones.
+    /// The file's bytes, which are deterministic.
     package var encoded: [UInt8] {
         let producers = states.producers.sorted { $0.key < $1.key }
         var body = ByteBuffer()
@@ -65,7 +63,7 @@ extension ProducerSnapshot {
                 lastBatch?.baseOffset.rawValue ?? -1, lastBatch?.leaderEpoch.rawValue ?? -1,
                 lastBatch?.crc ?? 0, states.end.rawValue)
             for (_, state) in producers {
-                // The last one's timestamp need not be the producer's: a marker may follow it.
+                // The last batch's timestamp may differ from the producer's, because a marker may follow it.
                 body.writeInteger(state.batches.last?.timestamp ?? -1)
                 body.writeInteger(UInt8(max(0, state.batches.count - 1)))
                 for batch in state.batches.dropLast() { body.write(batch) }
@@ -89,7 +87,7 @@ extension ProducerSnapshot {
         return Array(bytes.readableBytesView)
     }
 
-    /// What a file says; `nil` unless it is whole and makes sense.
+    /// Returns `nil` unless the file is complete and valid.
     package init?(decoding bytes: [UInt8]) {
         guard bytes.count >= Self.headSize + 4 else { return nil }
         let computed = bytes.withUnsafeBytes {
@@ -222,7 +220,7 @@ extension ByteBuffer {
 }
 
 extension ProducerState.Batch {
-    /// `nil` for what no batch can have been.
+    /// Returns `nil` for impossible values.
     fileprivate init?(checking sequence: Int32, offset: Int64, delta: Int32, timestamp: Int64) {
         guard sequence >= 0, delta >= 0, offset >= Int64(delta), offset < .max - 1 else {
             return nil

@@ -1,15 +1,15 @@
 import Essentials
 import Records
 
-/// The snapshots of a log's producers: files that are made again from the batches when they are damaged.
+/// A log's producer snapshot files, which can be rebuilt from the batches.
 struct ProducerSnapshots {
     static let suffix = ".snapshot"
-    /// So many are kept, the newest.
+    /// The number of snapshots kept.
     private static let maxCount = 3
 
     private let directory: String
     private let fileSystem: any FileSystem
-    /// Those that there are files of, rising.
+    /// The offsets of the existing files, ascending.
     private(set) var offsets: [Offset]
 
     init(directory: String, fileSystem: any FileSystem, offsets: [Offset] = []) {
@@ -22,9 +22,8 @@ struct ProducerSnapshots {
         "\(directory)/\(SegmentName(offset).producerSnapshot)"
     }
 
-    /// The snapshot at `offset`; `nil` if it is damaged.
+    /// Returns the snapshot at `offset`, or `nil` if it is corrupt or unreadable.
     func read(_ offset: Offset) -> ProducerSnapshot? {
-        // A file that can't be read counts as damaged.
         guard let bytes = (try? fileSystem.readFile(path(offset))) ?? nil,
             let snapshot = ProducerSnapshot(decoding: bytes),
             snapshot.offset == offset
@@ -32,16 +31,16 @@ struct ProducerSnapshots {
         return snapshot
     }
 
-    /// Writes a snapshot, and removes those that are too old to be kept.
+    /// Writes a snapshot and removes the oldest ones.
     ///
-    /// The file is not synced: its checksum shows if a crash has cut it.
+    /// The file is not synced, because its checksum detects a torn write.
     mutating func write(_ snapshot: ProducerSnapshot) {
         guard let offset = snapshot.offset, offset > offsets.last ?? -1 else { return }
         do throws(FileError) {
             let file = try fileSystem.open(path(offset), .create)
             try file.write(array: snapshot.encoded, at: 0)
         } catch {
-            // More is read at the next start.
+            // The next start only has to replay more.
             try? fileSystem.remove(path(offset))
             return
         }
@@ -51,7 +50,7 @@ struct ProducerSnapshots {
         }
     }
 
-    /// Removes those above `end`, durably, before anything else can be appended there.
+    /// Durably removes the snapshots above `end`, which must precede any append there.
     mutating func removeAll(above end: Offset) throws(FileError) {
         guard let last = offsets.last, last > end else { return }
         while let last = offsets.last, last > end {
@@ -61,7 +60,7 @@ struct ProducerSnapshots {
         try fileSystem.syncDirectory(directory)
     }
 
-    /// Removes one that is damaged.
+    /// Removes a corrupt snapshot.
     mutating func remove(_ offset: Offset) throws(FileError) {
         try fileSystem.remove(path(offset))
         offsets.removeAll { $0 == offset }

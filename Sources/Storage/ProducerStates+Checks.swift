@@ -2,42 +2,39 @@ package import Essentials
 package import Records
 
 extension ProducerStates {
-    /// What a leader is to do with batches that a client sent.
+    /// The result of checking a client's batches against producer state.
     package struct Admission: Sendable, Hashable {
-        /// So many batches at the start are in the log already.
+        /// The number of leading batches that are already in the log.
         package var duplicates = 0
-        /// Where the first of those is; `nil` if there is none.
+        /// The base offset of the first duplicate, if any.
         package var firstOffset: Offset?
-        /// The offset after the last of them.
+        /// The offset after the last duplicate.
         package var endOffset: Offset?
-        /// The largest timestamp in the first of them.
+        /// The largest timestamp in the first duplicate.
         package var timestamp: Int64?
 
         package init() {}
     }
 
-    /// Checks that batches follow on what their producers have sent, or are repeated as a whole.
+    /// Checks that each batch continues its producer's sequence or is an exact duplicate.
     ///
-    /// Cheap where no batch has a producer id. Of several batches those at the start may be in the
-    /// log, after a crash in the middle; a repeated one after a new one is out of order.
-    ///
-    /// A producer that is not known continues with any sequence, as in Kafka: expiry, retention, compaction and a move to
-    /// another replica all forget producers. Only a log that never had a record proves that it has forgotten none.
-    /// - Parameters:
-    ///   - logEnd: the log end offset.
-    ///   - markersKeepEpoch: the producer uses Kafka's first form of transactions, in which its sequences continue
-    ///     after a marker.
-    /// - Throws: if they may not be appended (T1, T2, T3).
+    /// Leading batches may be duplicates, after a crash during the append; a duplicate after a new batch is out of
+    /// order. An unknown producer continues with any sequence, as in Kafka, because expiry, retention, compaction and
+    /// reassignment all drop producer state. Only a log that never had a record proves that it has dropped none.
+    /// - Parameter markersKeepEpoch: the producer uses Kafka's transaction protocol version 1, in which sequences
+    ///   continue after a marker.
+    /// - Throws: if the batches may not be appended.
     package func admit(
         _ headers: [RecordBatchHeader], logEnd: Offset, markersKeepEpoch: Bool = false
     ) throws(ProducerError) -> Admission {
         var admission = Admission()
         guard headers.contains(where: { $0.producerID >= 0 }) else { return admission }
-        // Where the batches before it in the same request lead, for producers that have any.
+        // The state after the earlier batches of the same request.
         var ahead = ProducerStates()
         for (number, header) in headers.enumerated() where header.producerID >= 0 {
             let id = header.producerID
             let known = ahead.producers[id] ?? producers[id]
+            // T1: a batch is appended at most once. A duplicate gets its original offset.
             if ahead.producers[id] == nil, number == admission.duplicates,
                 let known, known.epoch == header.producerEpoch,
                 let same = known.batch(like: header)
@@ -66,13 +63,14 @@ extension ProducerStates {
         let sequence = header.baseSequence
         guard let known else {
             guard sequence != 0 else { return }
-            // Such a transaction starts with 0, and its producer is not forgotten while it is open.
+            // Such a transaction starts at sequence 0, and its producer never expires while it is open.
             if header.isTransactional, !markersKeepEpoch {
                 throw .outOfOrder(producerID: id, expected: 0, found: sequence)
             }
             guard logEnd > 0 else { throw .unknown(producerID: id, sequence: sequence) }
             return
         }
+        // T3: an older producer epoch is refused.
         guard header.producerEpoch >= known.epoch else {
             throw .staleEpoch(producerID: id, header.producerEpoch, current: known.epoch)
         }
@@ -85,8 +83,8 @@ extension ProducerStates {
         }
         // A marker can outlive the batches before it.
         let isSequenceForgotten = markersKeepEpoch && known.batches.isEmpty
-        // An older sequence is never reported as a duplicate, which clients take for success: the first batch that was
-        // accepted from a forgotten producer may have overtaken it.
+        // T2: sequences are contiguous. An older sequence is never reported as a duplicate, which clients take for
+        // success: the first batch accepted from an expired producer may have overtaken it.
         guard sequence == known.nextSequence || isSequenceForgotten else {
             throw .outOfOrder(producerID: id, expected: known.nextSequence, found: sequence)
         }
@@ -95,25 +93,25 @@ extension ProducerStates {
         }
     }
 
-    /// What a leader is to do with a coordinator's marker.
+    /// The result of checking a coordinator's marker.
     package enum MarkerAdmission: Sendable, Hashable {
         case append
-        /// A marker like it is in the log.
+        /// An equivalent marker is already in the log.
         case alreadyEnded
     }
 
-    /// Checks a marker that ends the transaction of a producer, whose epoch it raises (KIP-890).
+    /// Checks a marker that ends a producer's transaction and bumps its epoch (KIP-890).
     ///
-    /// A transaction's marker has a larger epoch than its records, so that one which comes late, or
-    /// again, never ends the next transaction (T8). One for a producer that has nothing open is appended
-    /// all the same: it keeps out what the producer sent before and comes later.
-    /// - Parameter keepsEpoch: the marker has the epoch of the records, as in Kafka's first form of transactions. Whoever
-    ///   calls has made sure that it is not a late one.
+    /// T8: a marker ends only its own transaction. Its epoch is larger than its records', so a late or repeated marker
+    /// never ends the next one. A marker without an open transaction is still appended, to fence delayed batches.
+    /// - Parameter keepsEpoch: the marker has its records' epoch, as in Kafka's transaction protocol version 1. The
+    ///   caller must have ruled out a late marker.
     package func admit(
         _ marker: TransactionMarker, producerID id: Int64, producerEpoch epoch: Int16,
         keepsEpoch: Bool = false
     ) throws(ProducerError) -> MarkerAdmission {
         guard let known = producers[id] else { return .append }
+        // T11: markers of an older coordinator epoch are refused.
         guard marker.coordinatorEpoch >= known.coordinatorEpoch else {
             throw .coordinatorFenced(
                 producerID: id, marker.coordinatorEpoch, current: known.coordinatorEpoch)
@@ -130,7 +128,7 @@ extension ProducerStates {
 }
 
 extension ProducerState {
-    /// The batch that `header`'s repeats.
+    /// Returns the remembered batch that `header` duplicates.
     fileprivate func batch(like header: RecordBatchHeader) -> Batch? {
         batches.first {
             $0.lastSequence == header.lastSequence && $0.offsetDelta == header.lastOffsetDelta

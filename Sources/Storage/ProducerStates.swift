@@ -1,14 +1,14 @@
 package import Essentials
 package import Records
 
-/// A transaction that was aborted: read_committed readers leave its records out.
+/// An aborted transaction, whose records read_committed consumers skip.
 package struct AbortedTransaction: Sendable, Hashable {
     package var producerID: Int64
     /// The offset of its first record.
     package var firstOffset: Offset
     /// The offset of its marker.
     package var lastOffset: Offset
-    /// Where the oldest other transaction that was open started, or else the offset after the marker.
+    /// The start of the oldest other open transaction, or else the offset after the marker.
     package var lastStableOffset: Offset
 
     package init(
@@ -21,12 +21,10 @@ package struct AbortedTransaction: Sendable, Hashable {
     }
 }
 
-/// What a partition knows of its idempotent and transactional producers.
+/// A partition's state for its idempotent and transactional producers.
 ///
-/// It follows from the log's batches alone: applied to the same ones in the same order, on the leader, on a
-/// follower or at a restart, it is the same. Three things only take away from it: `expire`, which forgets
-/// producers that have been idle for long, `makeRoom`, which forgets those idle for longest when there are
-/// very many, and `forgetEndedTransactions`, which forgets those once nothing depends on them.
+/// T4: the state is a function of the log's batches, and so equal on the leader, on followers and after a restart. Only
+/// `expire`, `evictProducers` and `forgetEndedTransactions` remove from it.
 package struct ProducerStates: Sendable {
     struct OpenTransaction: Sendable, Hashable {
         var producerID: Int64
@@ -40,16 +38,16 @@ package struct ProducerStates: Sendable {
     }
 
     package internal(set) var producers: [Int64: ProducerState] = [:]
-    /// In the order in which they began.
+    /// In start order.
     private(set) var open: [OpenTransaction] = []
-    /// In the order in which they ended; those whose marker was not known to be committed.
+    /// Transactions whose markers are not known to be committed, in marker order.
     var ended: [EndedTransaction] = []
     /// The offset after the last batch that changed anything; 0 for none.
     package internal(set) var end: Offset = 0
-    /// How many batches could not follow on what was before them.
+    /// The number of batches that contradicted the preceding state.
     package private(set) var contradictions = 0
 
-    /// How many producers there may be before some make way.
+    /// The number of producers above which some are evicted.
     package static let maxProducers = 100_000
     private var roomFor = maxProducers
 
@@ -59,10 +57,9 @@ package struct ProducerStates: Sendable {
 
     // MARK: From the log
 
-    /// Takes note of a batch in the log, which is right whatever was known before.
+    /// Applies a batch from the log, which is authoritative, and returns the transaction that it aborted, if any.
     ///
-    /// - Parameter marker: what a control batch holds.
-    /// - Returns: the transaction that the batch aborted.
+    /// - Parameter marker: the contents of a control batch.
     @discardableResult
     package mutating func apply(
         _ header: RecordBatchHeader, marker: TransactionMarker? = nil
@@ -84,12 +81,12 @@ package struct ProducerStates: Sendable {
                     ? !state.batches.isEmpty && header.baseSequence != state.nextSequence
                     : state.epoch >= 0 && header.baseSequence != 0
                 state.begin(epoch: header.producerEpoch)
-                // A batch without a sequence is never recognised as a repeated one.
+                // A batch without a sequence is never deduplicated.
                 if header.baseSequence >= 0 { state.add(ProducerState.Batch(header)) }
             }
             state.lastTimestamp = header.maxTimestamp
             if header.isTransactional {
-                // A batch that compaction has emptied has no records whose fate could be open.
+                // A batch that compaction has emptied has no undecided records.
                 opens = state.transactionStart == nil && header.recordCount > 0
                 if opens { state.transactionStart = header.baseOffset }
             } else if state.transactionStart != nil {
@@ -129,12 +126,11 @@ package struct ProducerStates: Sendable {
             lastStableOffset: open.first?.firstOffset ?? header.nextOffset)
     }
 
-    // MARK: What is stable
+    // MARK: The last stable offset
 
-    /// Where the first transaction starts whose outcome is open, or not committed yet: all below is
-    /// decided, and nothing from there on that isn't.
+    /// Returns the high watermark, or the start of the first transaction without a committed marker if that is lower.
     ///
-    /// Never falls while the high watermark doesn't, since transactions open above that (T10).
+    /// T10: the LSO never falls while the high watermark does not, because transactions open above it.
     package func lastStableOffset(highWatermark: Offset) -> Offset {
         var stable = min(highWatermark, open.first?.firstOffset ?? .max)
         for transaction in ended where transaction.lastOffset >= highWatermark {
@@ -149,12 +145,12 @@ package struct ProducerStates: Sendable {
         ended.removeFirst(ended.partitioningIndex { $0.lastOffset >= highWatermark })
     }
 
-    // MARK: Forgetting
+    // MARK: Expiry
 
-    /// Forgets producers without an open transaction whose last timestamp is older than `cutoff` and
-    /// that have appended nothing from `limit` on; returns how many.
+    /// Removes producers with no open transaction, no timestamp from `cutoff` on and no append from `limit` on.
     ///
-    /// Both conditions count, since clients choose the timestamps: one that writes old records is not idle.
+    /// Timestamps alone are not enough, because clients choose them: a producer that writes old records is not idle.
+    /// - Returns: the number removed.
     @discardableResult
     package mutating func expire(before cutoff: Int64, belowOffset limit: Offset) -> Int {
         let isIdle = { (state: ProducerState) in
@@ -167,13 +163,13 @@ package struct ProducerStates: Sendable {
         return count
     }
 
-    /// Forgets an eighth of all producers: those without an open transaction whose last batch lies lowest.
+    /// Evicts an eighth of the limit: the producers without an open transaction whose last batches are oldest.
     private mutating func makeRoom() {
         let idle = producers.filter { $0.value.transactionStart == nil }
             .map { (id: $0.key, last: $0.value.batches.last?.lastOffset ?? -1) }
             .sorted { $0.last < $1.last }
         for (id, _) in idle.prefix(Self.maxProducers / 8) { producers[id] = nil }
-        // If too few could go, not with every batch again.
+        // If too few could be evicted, avoid retrying with every batch.
         roomFor = max(Self.maxProducers, producers.count + Self.maxProducers / 8)
     }
 
@@ -181,7 +177,7 @@ package struct ProducerStates: Sendable {
         self = ProducerStates()
     }
 
-    /// Puts a state from a snapshot in place.
+    /// Restores a producer from a snapshot.
     mutating func restore(_ state: ProducerState, of id: Int64) {
         producers[id] = state
         guard let start = state.transactionStart else { return }
@@ -191,14 +187,14 @@ package struct ProducerStates: Sendable {
 }
 
 extension ProducerStates: Equatable {
-    /// Whether both know the same; how they came by it does not matter.
+    /// Compares the producers and transactions, ignoring bookkeeping.
     package static func == (left: ProducerStates, right: ProducerStates) -> Bool {
         left.producers == right.producers && left.open == right.open && left.ended == right.ended
     }
 }
 
 extension ProducerState {
-    /// Changes the value where it is.
+    /// Mutates the value in place.
     fileprivate mutating func change(_ body: (inout ProducerState) -> Void) {
         body(&self)
     }
@@ -213,7 +209,7 @@ extension ProducerState.Batch {
 }
 
 extension RecordBatchHeader {
-    /// The sequence of the last record; compaction may have removed that, and others.
+    /// The sequence of the original last record, which compaction may have removed.
     var lastSequence: Int32 {
         ProducerSequence.advance(baseSequence, by: Int64(lastOffsetDelta))
     }

@@ -3,19 +3,19 @@ import NIOCore
 import Records
 import Synchronization
 
-/// The batches appended last, kept in memory so that readers at the end of the log need no file.
+/// An in-memory cache of the latest batches, so that readers at the log end need no file access.
 struct RecentBatches {
     private struct Piece {
         var baseOffset: Offset
         var nextOffset: Offset
-        /// Whole batches, which follow on those of the piece before.
+        /// Whole batches, contiguous with the previous entry.
         var bytes: ByteBuffer
     }
 
     private let maxBytes: Int
     private let share = TailShare()
     private var pieces: [Piece] = []
-    /// The pieces before this one are forgotten; they are removed many at a time.
+    /// The index of the first live entry; earlier ones are removed in bulk.
     private var first = 0
     private var byteCount = 0
 
@@ -46,7 +46,7 @@ struct RecentBatches {
         byteCount = 0
     }
 
-    /// Forgets what lies below `end`.
+    /// Evicts the batches below `end`.
     mutating func forget(below end: Offset) {
         while first < pieces.count, pieces[first].nextOffset <= end {
             byteCount -= pieces[first].bytes.readableBytes
@@ -55,7 +55,7 @@ struct RecentBatches {
         }
     }
 
-    /// Forgets what lies at `end` or above.
+    /// Evicts the batches at or above `end`.
     mutating func truncate(to end: Offset) {
         while pieces.count > first, let last = pieces.last, last.nextOffset > end {
             byteCount -= last.bytes.readableBytes
@@ -63,10 +63,7 @@ struct RecentBatches {
         }
     }
 
-    /// Whole batches from the one with `offset` on, all below `end`: at least one, and more while
-    /// they fit.
-    ///
-    /// `nil` when the batch with `offset` isn't here.
+    /// Returns whole batches from the one with `offset`, below `end` and up to `maxBytes`; `nil` on a cache miss.
     func read(from offset: Offset, below end: Offset, maxBytes: Int) -> ReadBatches? {
         let live = pieces[first...]
         let start = live.partitioningIndex { $0.nextOffset > offset }
@@ -80,14 +77,14 @@ struct RecentBatches {
         guard range.upperBound == bytes.writerIndex else {
             return ReadBatches(bytes: head, end: readEnd)
         }
-        // Whole pieces after it, as long as they fit.
+        // Add whole following entries while they fit.
         var byteCount = range.count
         let rest = live[(start + 1)...].prefix { piece in
             byteCount += piece.bytes.readableBytes
             return piece.nextOffset <= end && byteCount <= maxBytes
         }
         guard let last = rest.last else { return ReadBatches(bytes: head, end: readEnd) }
-        // Room for all at once: a buffer that grows copies its bytes again and again.
+        // Allocate once, because a growing buffer copies repeatedly.
         var joined = ByteBufferAllocator().buffer(
             capacity: rest.reduce(range.count) { $0 + $1.bytes.readableBytes })
         joined.writeImmutableBuffer(head)
@@ -95,7 +92,7 @@ struct RecentBatches {
         return ReadBatches(bytes: joined, end: last.nextOffset)
     }
 
-    /// The part of a piece that a reader of `offset` is given, and the offset after it; `nil` when nothing lies below `end`.
+    /// Returns the bytes of an entry to serve and their end offset, or `nil` if no batch is below `end`.
     private static func range(
         in piece: ByteBuffer, from offset: Offset, below end: Offset, maxBytes: Int
     ) -> (Range<Int>, end: Offset)? {
@@ -118,7 +115,7 @@ struct RecentBatches {
     }
 }
 
-/// What one of the process's logs may keep in memory, so that all together stay within a bound.
+/// One log's share of the process-wide budget for cached batches.
 private final class TailShare: Sendable {
     private static let totalBytes = 256 << 20
     private static let count = Atomic<Int>(0)
@@ -131,6 +128,6 @@ private final class TailShare: Sendable {
         Self.count.subtract(1, ordering: .relaxed)
     }
 
-    /// Shrinks as more logs open; those that were there before follow at their next append.
+    /// Shrinks as more logs open; existing logs adjust at their next append.
     var bytes: Int { Self.totalBytes / max(1, Self.count.load(ordering: .relaxed)) }
 }

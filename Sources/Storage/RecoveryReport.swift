@@ -15,28 +15,27 @@ package struct RecoveryOptions: Sendable {
     }
 }
 
-/// What opening a log found, and did.
+/// The result of opening a log.
 package struct RecoveryReport: Sendable, Hashable {
     package enum Outcome: Sendable, Hashable {
-        /// The log was closed in order, and taken as it is.
+        /// The log was closed cleanly and needed no recovery.
         case trusted
-        /// All from the recovery point on was checked; a torn tail of so many bytes was cut off.
+        /// The log was checked from the recovery point on, and any torn tail was truncated.
         case recovered(truncatedBytes: Int)
-        /// Something is wrong below what was known to be there. Nothing was cut off; the log serves
-        /// what is below `at`, and takes nothing until its owner truncates it.
+        /// The log is corrupt from `at` on; it serves the records below, and rejects appends until it is truncated.
         case damaged(at: Offset, LogError)
     }
 
     package var outcome = Outcome.trusted
-    /// Whether the damage is that the log ends too early, and there is nothing behind its end.
+    /// Whether the only corruption is that the log ends too early.
     package var lacksOnlyItsEnd = false
-    /// The bytes that were read and whose checksums were compared.
+    /// The number of bytes whose checksums were verified.
     package var checkedBytes = 0
     /// Leftovers of interrupted work, which were removed.
     package var removedFiles: [String] = []
-    /// Whether the leader epochs had to be collected from batches, since their file does not tell them all.
+    /// Whether the epoch file was incomplete, so that epochs were derived from batches.
     package var rebuiltEpochs = false
-    /// From where on batches were read to find out about producers; `nil` if there was no need to.
+    /// The offset from which batches were replayed for producer state; `nil` if none were.
     package var producersReplayedFrom: Offset?
 
     package var isDamaged: Bool {

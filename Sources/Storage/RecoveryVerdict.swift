@@ -1,78 +1,75 @@
 import Essentials
 
-/// Where a log ends that is being recovered, and what that means for what lies behind.
+/// The end of a recovered log, and the decision about what follows it.
 ///
-/// Records are only cut off if nobody can rely on them: a crash leaves half a write behind what was durable. Any
-/// other damage is reported, and all files stay as they are until the log's owner has asked another replica.
+/// S4: corruption below the recovery point or a known high watermark is never truncated silently. Only a torn write
+/// above both is. Otherwise all files are kept until the log's owner has consulted another replica.
 struct RecoveredEnd: Equatable {
     enum Cause: Equatable {
         /// The files end there.
         case endOfFiles
-        /// The bytes that follow are no whole, valid batch.
+        /// The following bytes are not a complete, valid batch.
         case badBatch
-        /// A segment that should follow is missing, though a later one is there.
+        /// The next segment is missing, though a later one exists.
         case gap
-        /// The disk does not give back the bytes that follow.
+        /// The following bytes cannot be read.
         case unreadable
     }
 
-    /// Where the last good batch ends.
+    /// The offset after the last valid batch.
     var offset: Offset
     var cause: Cause
 
     enum Verdict: Equatable {
-        /// The log ends there, and nothing follows.
+        /// Nothing follows.
         case whole
-        /// What follows is cut off: a crash left it, and nobody was ever told that it is there.
+        /// What follows is a torn write that was never acknowledged.
         case cut
-        /// Records may be missing that somebody relies on. Nothing is removed, and the log takes no records.
+        /// Acknowledged records may be missing; nothing is removed, and the log rejects appends.
         case damaged
     }
 
     /// - Parameters:
-    ///   - floor: every record below was durable or committed, as was noted beside the log.
-    ///   - wasFoundDamaged: whether a process that ran found damage in the log. No crash explains that, wherever
-    ///     it is.
-    ///   - logStart: the checkpointed log start offset. Everything below it was durable, even if `floor` is stale,
-    ///     so a bad batch there is no torn write, and the live records follow it.
+    ///   - floor: the checkpointed offset below which every record was durable or committed.
+    ///   - wasFoundCorrupt: whether a running process found corruption, which no crash explains at any offset.
+    ///   - logStart: the checkpointed log start offset. Everything below it was durable, even if `floor` is stale, so a
+    ///     bad batch there is no torn write, and the live records follow it.
     func verdict(floor: Offset, wasFoundDamaged: Bool, logStart: Offset = 0) -> Verdict {
         switch cause {
         case .endOfFiles: offset >= floor ? .whole : .damaged
         case .badBatch, .gap: offset >= max(floor, logStart) && !wasFoundDamaged ? .cut : .damaged
-        // Others may have relied on these records, and the disk may give them back another time.
+        // S15: these records may have been acknowledged, and a later read may succeed.
         case .unreadable: .damaged
         }
     }
 }
 
-/// Where a log starts that is being recovered.
+/// The start of a recovered log.
 struct RecoveredStart: Equatable {
     var offset: Offset
-    /// What was noted is not true, and must not be found when the log has grown that far.
+    /// Whether the checkpointed start is wrong, and must be cleared before the log grows that far.
     var isNoteUntrue = false
-    /// Records are missing from the noted start up to the first segment.
+    /// Whether records are missing between the checkpointed start and the first segment.
     var isDamaged = false
 
     /// - Parameters:
-    ///   - first: where the first segment starts.
-    ///   - noted: the log start that was noted beside the log; `nil` if it is that of the first segment.
-    ///   - end: where the log ends.
-    ///   - isEndDamaged: whether records are missing from there on.
+    ///   - first: the first segment's base offset.
+    ///   - checkpointed: the checkpointed log start offset, if any.
+    ///   - isEndCorrupt: whether records are missing from `end` on.
     init(first: Offset, noted: Offset?, end: Offset, isEndDamaged: Bool) {
         guard let noted else {
             offset = first
             return
         }
-        // The start is never moved past what is durable.
+        // The log start offset never passes the durable offset.
         guard noted <= end else {
-            // Either the records up to the start were there and are lost, so that none below may be read; or the
-            // note is wrong.
+            // Either the records up to the start were lost, so that none below may be read, or the checkpoint is wrong.
             offset = isEndDamaged ? end : first
             isNoteUntrue = !isEndDamaged
             return
         }
         offset = max(noted, first)
-        // The start is noted before segments are removed, so that no segment above it can be the first.
+        // The start is checkpointed before segments are removed, so the first segment cannot start above it.
         isDamaged = noted < first && !isEndDamaged
     }
 }

@@ -1,13 +1,12 @@
-/// The name of a folder that had a partition's name and lost it, or is to get it: `topic-0.4fzyo82mvyr.delete`.
+/// The kinds of renamed partition folders, such as `topic-0.4fzyo82mvyr.delete`.
 ///
-/// The first part tells which folder it was, the second tells it from others of that folder, and the third what
-/// became of it.
+/// A name consists of the original name, a unique part, and the kind's suffix.
 enum RenamedFolder: String, CaseIterable {
     /// The log is deleted, and its files are to be removed.
     case deleted = ".delete"
-    /// The log is being copied here from another directory; until the copy is complete it is nobody's.
+    /// An incomplete copy from another log directory.
     case future = ".future"
-    /// The log was set aside: no partition uses it, and it can be brought back.
+    /// A quarantined log, which no partition uses but which can be restored.
     case stray = ".stray"
 
     /// A new name for `folder`.
@@ -18,10 +17,9 @@ enum RenamedFolder: String, CaseIterable {
 
     func matches(_ name: String) -> Bool { name.hasSuffix(rawValue) }
 
-    /// What the new names of `folder` begin with, and those of no other folder.
+    /// Returns the prefix that identifies `folder` in its new names.
     ///
-    /// A long name is cut, or the new one would be longer than a name may be; what is cut off, and with it at
-    /// least the partition, is told by a hash.
+    /// A long name is truncated to stay within the file name limit, and a hash keeps it unique.
     static func stem(for folder: String) -> String {
         guard folder.utf8.count > 200 else { return folder }
         // FNV-1a; it has to be the same in every process.

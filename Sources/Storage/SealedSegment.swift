@@ -1,7 +1,7 @@
 package import Essentials
 import Records
 
-/// A segment that is written no more, as its log had it at some moment: to be read through on any thread.
+/// A snapshot of a sealed segment, for scrubbing on any thread.
 package struct SealedSegment: Sendable {
     package let baseOffset: Offset
     fileprivate let endOffset: Offset
@@ -12,11 +12,10 @@ package struct SealedSegment: Sendable {
     fileprivate let size: Int
     fileprivate let fileSystem: any FileSystem
 
-    /// Reads all of it and checks every batch; returns what is wrong first, which means something only while
-    /// `Log.has` says that the log still has the segment.
+    /// Verifies every batch and returns the first problem, which is meaningful only while `Log.has` is true.
     ///
-    /// What others read stays in memory, and what is read for this alone does not.
-    /// - Parameter pace: called with the bytes of each batch; may wait, and may throw to end it.
+    /// Drops the segment from the page cache afterwards, unless it was cached before.
+    /// - Parameter throttle: called with the size of each batch; may block, or throw to cancel.
     package func check(
         pace: (Int) throws(LogError) -> Void
     ) throws(LogError) -> (at: Offset, LogError)? {
@@ -54,7 +53,7 @@ package struct SealedSegment: Sendable {
         }
     }
 
-    /// Whether others have read it lately, going by a byte in its middle.
+    /// Whether the segment is in the page cache, judging by its middle byte.
     private func isInMemory(_ file: any File) -> Bool {
         var byte: UInt8 = 0
         let count = withUnsafeMutableBytes(of: &byte) { byte in
@@ -65,7 +64,7 @@ package struct SealedSegment: Sendable {
 }
 
 extension Log {
-    /// All segments but the one that is written; none while the log can't be used.
+    /// Returns all segments but the active one, or none while the log is unavailable.
     package func sealedSegments() -> [SealedSegment] {
         guard refusal == nil else { return [] }
         return zip(segments, segments.dropFirst()).map { segment, next in
@@ -76,7 +75,7 @@ extension Log {
         }
     }
 
-    /// Whether `segment` is still one of this log's, as it was.
+    /// Whether `segment` is still part of this log, unchanged.
     package func has(_ segment: SealedSegment) -> Bool {
         refusal == nil && segment.generation == generation
             && segments.contains { $0.identity === segment.identity }

@@ -2,11 +2,11 @@ import Essentials
 import NIOCore
 import Records
 
-/// One file of a log: batches, one after the other, from `baseOffset` on.
+/// One file of a log, with consecutive batches from `baseOffset` on.
 ///
-/// The last segment of a log is written; the others only read. Owned by the log.
+/// Only a log's last segment is written to. Not thread-safe.
 final class Segment {
-    /// Tells segments apart, also two of the same name, one after the other.
+    /// Distinguishes segments, even successive ones with the same name.
     final class Identity: Sendable {}
 
     let identity: Identity
@@ -15,30 +15,29 @@ final class Segment {
     private let fileSystem: any FileSystem
     let interval: Int
 
-    /// The bytes of whole, valid batches; the file never ends earlier, and later only if zeros follow, or if the log
-    /// was opened damaged.
+    /// The size of the valid batches; the file is longer only if zeros follow or the log is corrupt.
     private(set) var size: Int
     /// The bytes known to be on stable storage.
     var durableSize: Int
-    /// Where the room ends that was set aside for the file since it was last cut.
+    /// The end of the disk space reserved since the file was last truncated.
     private var reserved = 0
-    /// Where the zeros end, about, that follow what is written: in the last segment only.
+    /// The approximate end of the zeros written ahead, in the active segment only.
     private var zeroedEnd = 0
-    /// Whether zeros were cut off that may be back after a power failure.
+    /// Whether zeros were trimmed without a sync, so that a power loss may restore them.
     private(set) var isCutUnsynced = false
-    /// Whether an append was taken back since the file was last synced for that.
+    /// Whether an append was rolled back without a sync.
     private(set) var wasCutBack = false
-    /// `nil` while it has not been needed: see `open`.
+    /// Opened lazily by `open`.
     private var file: (any File)?
-    /// `nil` while it has not been needed: see `loadIndex`.
+    /// Loaded lazily by `loadIndex`.
     private var index: SegmentIndex?
-    /// The index files are about so many bytes; `nil` if they may be missing, or of something else.
+    /// The segment size that the index files describe; `nil` if they may be missing or stale.
     private var writtenIndexSize: Int?
-    /// The index was made by walking over the segment.
+    /// Whether the index was rebuilt from the batches.
     private var isIndexNew = false
-    /// Not the log's own, but a reader's on another thread: writes nothing.
+    /// Whether this is a read-only copy for another thread.
     private let isCopy: Bool
-    /// What the index said of the largest timestamp before it was let go.
+    /// The largest timestamp, cached for when the index is released.
     private var notedMaxTimestamp: Int64?
     private(set) var notedFirstTimestamp: Int64?
     /// When the broker first saw that the segment begins without a timestamp; see `Log.rollByWallClock`.
@@ -61,7 +60,7 @@ final class Segment {
         self.interval = interval
     }
 
-    /// A new, empty segment; its directory entry is not yet durable.
+    /// Creates an empty segment, whose directory entry is not yet durable.
     static func create(
         baseOffset: Offset, directory: String, fileSystem: any FileSystem, interval: Int
     ) throws(FileError) -> Segment {
@@ -76,7 +75,7 @@ final class Segment {
     var name: SegmentName { SegmentName(baseOffset) }
     var path: String { "\(directory)/\(name.log)" }
     var isDurable: Bool { durableSize == size && !isCutUnsynced }
-    /// The place of the first batch.
+    /// The location of the first batch.
     var start: BatchPlace { BatchPlace(position: 0, known: .baseOffset(baseOffset)) }
 
     func open() throws(FileError) -> any File {
@@ -88,14 +87,14 @@ final class Segment {
 
     var hasFile: Bool { file != nil }
     var hasIndex: Bool { index != nil }
-    /// Whether all is at hand that an append needs.
+    /// Whether an append needs no disk read.
     var isAppendable: Bool {
         file != nil && index != nil && (size == 0 || notedFirstTimestamp != nil)
     }
 
-    /// What a reader of this segment needs on another thread.
+    /// Returns the state that a reader on another thread needs.
     ///
-    /// - Parameter start: where to begin; `nil` if the index is to tell.
+    /// - Parameter start: the start location; `nil` to use the index.
     func part<Answer>(
         for search: some LogSearch<Answer>, start: BatchPlace?
     ) -> ColdRead<Answer>.Part {
@@ -105,18 +104,18 @@ final class Segment {
             maxTimestamp: maxTimestamp)
     }
 
-    /// What a reader on another thread has opened and loaded of its copy of this segment.
+    /// Returns the file and index that a reader has loaded into this copy.
     func found() -> (file: (any File)?, index: (SegmentIndex, isNew: Bool)?) {
         (file, index.map { ($0, isIndexNew) })
     }
 
-    /// Takes over what a reader on another thread has opened and loaded, if it is still of use.
+    /// Adopts the file and index that a reader on another thread has loaded, if they are still valid.
     func adopt<Answer>(_ part: ColdRead<Answer>.Part) {
         guard part.identity === identity, part.size == size else { return }
         if file == nil { file = part.file }
         if maxTimestamp == nil { notedMaxTimestamp = part.maxTimestamp }
         if notedFirstTimestamp == nil { notedFirstTimestamp = part.firstTimestamp }
-        // One that was made anew may take the place of one that was wrong.
+        // A rebuilt index replaces one that may be wrong.
         guard let (index, isNew) = part.index, isNew || self.index == nil else { return }
         self.index = index
         guard isNew else { return }
@@ -124,9 +123,9 @@ final class Segment {
         writeIndex(index)
     }
 
-    /// Gives back what reading an older segment took; the log's last one needs it all.
+    /// Releases the file and index of a sealed segment.
     func release() {
-        // A file that isn't durable stays open: a later descriptor may not hear of its write errors.
+        // An unsynced file stays open, because a new descriptor may miss its writeback errors.
         if isDurable { file = nil }
         notedMaxTimestamp = maxTimestamp
         index = nil
@@ -134,15 +133,15 @@ final class Segment {
 
     // MARK: Times
 
-    /// The largest timestamp, -1 for none; `nil` while it would have to be read.
+    /// The largest timestamp, -1 for none; `nil` if not loaded.
     var maxTimestamp: Int64? { index?.maxTimestamp ?? notedMaxTimestamp }
 
-    /// Takes note of the largest timestamp that `readMaxTimestamp` of another value found.
+    /// Caches the largest timestamp, as read through a copy of this segment.
     func note(maxTimestamp: Int64) {
         notedMaxTimestamp = maxTimestamp
     }
 
-    /// Reads the largest timestamp without keeping or changing anything.
+    /// Reads the largest timestamp without caching anything.
     func readMaxTimestamp() throws(LogError) -> Int64 {
         if let maxTimestamp { return maxTimestamp }
         if let stored = storedIndex() { return stored.maxTimestamp }
@@ -160,12 +159,12 @@ final class Segment {
         return notedFirstTimestamp
     }
 
-    /// The size of the larger index file as it will be.
+    /// The size of the entries of the larger index file.
     var indexBytes: Int {
         max((index?.offsets.count ?? 0) * 8, (index?.times.count ?? 0) * 12)
     }
 
-    /// What is known of times may be of bytes that are gone.
+    /// Clears the cached timestamps, which may describe removed batches.
     private func forgetTimes() {
         notedMaxTimestamp = nil
         notedFirstTimestamp = nil
@@ -173,10 +172,9 @@ final class Segment {
 
     // MARK: Writing
 
-    /// Writes whole batches at the end; on failure the segment, in memory and on disk, is as before.
+    /// Appends whole batches; on failure the segment is unchanged, in memory and on disk (S8).
     ///
-    /// - Throws: `LogError.io`, or `offline` when the file could not be cut back.
-    /// - Parameter fillsAheadFrom: see `LogConfig`.
+    /// - Throws: `LogError.io`, or `offline` if the write could not be rolled back.
     func append(
         _ bytes: UnsafeRawBufferPointer, headers: ArraySlice<RecordBatchHeader>,
         fillsAheadFrom: Int? = nil
@@ -205,16 +203,15 @@ final class Segment {
         if let least = fillsAheadFrom, size >= least { fillAhead(file, after: bytes.count) }
     }
 
-    /// Writes zeros behind the last batch, if it was little and nearly all before is synced: the next ones take their
-    /// place, and a sync has no new size to write.
+    /// Writes zeros after a small append to a mostly synced segment, so that later syncs need not persist a new size.
     ///
-    /// There are more the larger the segment is, so that many small ones take up no room.
+    /// The amount grows with the segment, so that many small segments waste no space.
     private func fillAhead(_ file: any File, after count: Int) {
         guard size > zeroedEnd, count <= Self.littleToAppend,
             size - durableSize <= Self.littleUnsynced
         else { return }
         let count = min(size / 4, Self.zeros.count)
-        // Also if it fails: any part may have been written, and nothing but zeros.
+        // Set even if the write fails, because any part of the zeros may have been written.
         zeroedEnd = size + count
         Self.zeros.withUnsafeBytes { zeros in
             _ = try? file.write(UnsafeRawBufferPointer(rebasing: zeros[..<count]), at: size)
@@ -225,11 +222,10 @@ final class Segment {
     private static let littleToAppend = 16 << 10
     private static let littleUnsynced = 64 << 10
 
-    /// Sets room on the disk aside for the next appends: a file system finds it with less effort for many
-    /// bytes at a time.
+    /// Preallocates disk space for the next appends, which is cheaper in bulk.
     ///
-    /// Where each append is synced it gains nothing. The room grows with the segment, so that many small
-    /// ones take none.
+    /// It gains nothing if every append is synced. The amount grows with the segment, so that small ones waste no
+    /// space.
     private func reserve(_ count: Int, in file: any File) {
         guard size + count > reserved, size - durableSize >= Self.unsyncedBytesToReserve else {
             return
@@ -241,14 +237,12 @@ final class Segment {
     private static let unsyncedBytesToReserve = 8 << 20
     private static let maxReserve = 16 << 20
 
-    /// Whether there is room behind the last batch, or zeros; never for a log that was opened damaged, whose file is
-    /// longer than the segment.
+    /// Whether reserved space or zeros follow the last batch; never true for a log that was opened corrupt.
     var hasReserve: Bool { reserved > size || zeroedEnd > size }
 
-    /// Gives back what was set aside and isn't needed any more, if only until the next append.
+    /// Releases the space after the last batch, including any reserved before a crash.
     ///
-    /// Room that was set aside before a crash is given back too, though nothing tells of it.
-    /// - Throws: only if zeros remain behind the last batch.
+    /// - Throws: only if zeros remain after the last batch.
     func giveBackReserve() throws(FileError) {
         do throws(FileError) {
             try open().truncate(to: size)
@@ -261,12 +255,12 @@ final class Segment {
         zeroedEnd = 0
     }
 
-    /// A sync that began after the zeros were cut off has ended.
+    /// Records that a sync that started after the trim has completed.
     func cutWasSynced() { isCutUnsynced = false }
 
-    /// Leaves out the zeros that follow behind `end`.
+    /// Excludes the zeros from `end` on.
     ///
-    /// - Parameter isLast: whether this is the segment that is written, which goes on in them.
+    /// - Parameter isLast: whether this is the active segment, which keeps them for later appends.
     func leaveOutZeros(from end: Int, isLast: Bool) throws(FileError) {
         if isLast {
             zeroedEnd = size
@@ -283,12 +277,12 @@ final class Segment {
         (size, try loadIndex().mark)
     }
 
-    /// Takes back the appends since `mark`, and an index that was written for them.
+    /// Rolls back the appends since `mark`, and removes the index files.
     func undo(to mark: (size: Int, index: SegmentIndex.Mark)) throws(FileError) {
         reserved = 0
         zeroedEnd = 0
         wasCutBack = true
-        // First: if the segment grows to the same size again, the old index would be taken for its own.
+        // Remove them first: if the segment regrows to the same size, the stale index would be accepted.
         try removeIndexFiles()
         try open().truncate(to: mark.size)
         size = mark.size
@@ -296,13 +290,13 @@ final class Segment {
         index?.restore(mark.index)
     }
 
-    /// Makes durable that nothing is left of appends that were taken back.
+    /// Makes the rollback of appends durable.
     func syncCutBack() throws(FileError) {
         try open().sync()
         wasCutBack = false
     }
 
-    /// Cuts the file to `newSize` bytes, durably.
+    /// Durably truncates the file to `newSize` bytes (S3: truncated data never comes back).
     func truncate(to newSize: Int) throws(LogError) {
         try io { () throws(FileError) in
             let file = try open()
@@ -313,7 +307,7 @@ final class Segment {
             try file.sync()
             isCutUnsynced = false
         }
-        // Without one in memory, all is walked over again.
+        // Without an index in memory, the whole segment is scanned again.
         var index = self.index ?? SegmentIndex(baseOffset: baseOffset, interval: interval)
         self.index = nil
         forgetTimes()
@@ -324,7 +318,7 @@ final class Segment {
         _ = firstTimestamp
     }
 
-    /// Leaves out what follows `size`, without touching the file.
+    /// Excludes the bytes from `size` on, without changing the file.
     func limit(to size: Int) {
         self.size = size
         zeroedEnd = 0
@@ -333,7 +327,7 @@ final class Segment {
         forgetTimes()
     }
 
-    /// Removes the segment's files, the log last of all, so that no index is left without one.
+    /// Removes the segment's files, the `.log` file last so that no index is orphaned.
     func remove() throws(FileError) {
         try removeIndexFiles()
         try fileSystem.remove(path)
@@ -360,7 +354,7 @@ final class Segment {
         return loaded
     }
 
-    /// Makes the index from the batches, whatever the one says that is there.
+    /// Rebuilds the index from the batches.
     @discardableResult
     func remakeIndex() throws(LogError) -> SegmentIndex {
         let made = try walk(SegmentIndex(baseOffset: baseOffset, interval: interval))
@@ -371,15 +365,15 @@ final class Segment {
         return made
     }
 
-    /// Takes over the index that was made while recovering.
+    /// Adopts the index that recovery built.
     func install(_ index: SegmentIndex) {
         self.index = index
     }
 
-    /// Whether the files of the index are whole, and of a segment of this size.
+    /// Whether the index files are valid for the segment's current size.
     var hasFittingIndexFiles: Bool { storedIndex() != nil }
 
-    /// The index in the files, if it is whole and fits.
+    /// Returns the index from its files, if they are valid.
     private func storedIndex() -> SegmentIndex? {
         guard
             let offsets = try? fileSystem.readFile("\(directory)/\(name.offsetIndex)"),
@@ -389,7 +383,7 @@ final class Segment {
             offsets: offsets, times: times, baseOffset: baseOffset, segmentSize: size)
     }
 
-    /// Adds the batches to `index` that follow on those it has.
+    /// Extends `index` with the batches that follow its last entry.
     private func walk(_ index: SegmentIndex) throws(LogError) -> SegmentIndex {
         var index = index
         var scanner = try scanner(from: index.lastPlace, checksCRC: false)
@@ -403,11 +397,11 @@ final class Segment {
         }
     }
 
-    /// Walks over the batches from the one at `place` on.
+    /// Returns a scanner that starts at `location`.
     ///
     /// - Parameters:
-    ///   - epochs: what the batches' epochs are held against.
-    ///   - window: the bytes to read at a time; as many as are good for a long walk, unless given.
+    ///   - epochs: the epochs to validate batches against.
+    ///   - window: the bytes to read at a time; the default suits a long scan.
     func scanner(
         from place: BatchPlace, epochs: EpochCache? = nil, checksCRC: Bool, window: Int? = nil
     ) throws(LogError) -> BatchScanner {
@@ -417,7 +411,7 @@ final class Segment {
             window: window ?? (checksCRC ? 1 << 20 : 1 << 16))
     }
 
-    /// Writes the index files; that they are missing costs time, not records.
+    /// Writes the index files, ignoring errors because they can be rebuilt.
     func writeIndex(_ given: SegmentIndex? = nil) {
         guard let index = given ?? index, size > 0, writtenIndexSize != size else { return }
         let (offsets, times) = index.encoded(segmentSize: size)
@@ -427,7 +421,7 @@ final class Segment {
                 let file = try fileSystem.open(path, .create)
                 try file.write(array: bytes, at: 0)
             } catch {
-                // Whatever is there is noticed by its checksum and made again.
+                // A partial file fails its checksum and is rebuilt.
                 try? fileSystem.remove(path)
                 return
             }
@@ -436,7 +430,7 @@ final class Segment {
     }
 }
 
-/// Runs `body`, and lets its failure appear as the log's.
+/// Runs `body`, wrapping its error in `LogError.io`.
 @inline(__always)
 func io<T>(_ body: () throws(FileError) -> T) throws(LogError) -> T {
     do throws(FileError) {
@@ -446,7 +440,7 @@ func io<T>(_ body: () throws(FileError) -> T) throws(LogError) -> T {
     }
 }
 
-/// The names of one segment's files: 20 digits, and what they hold.
+/// The names of one segment's files: the base offset in 20 digits, and a suffix.
 struct SegmentName: Hashable {
     let baseOffset: Offset
 
@@ -454,7 +448,7 @@ struct SegmentName: Hashable {
         self.baseOffset = baseOffset
     }
 
-    /// The segment that a file of this name belongs to; `nil` if it is none's.
+    /// Parses the name of any of a segment's files.
     init?(_ name: some StringProtocol) {
         let digits = name.prefix { $0 != "." }
         guard digits.utf8.count == 20, digits.utf8.allSatisfy({ (48...57).contains($0) }),
@@ -471,13 +465,13 @@ struct SegmentName: Hashable {
     var log: String { digits + ".log" }
     var offsetIndex: String { digits + ".index" }
     var timeIndex: String { digits + ".timeindex" }
-    /// What takes the place of the segment, or of several, while it is being written.
+    /// The output file of a compaction.
     var cleaned: String { digits + ".log.cleaned" }
 
-    /// Says that `cleaned` is complete, and takes the place of all segments from this one to `end`.
+    /// Returns the name of the marker that commits `cleaned` as the replacement of all segments up to `end`.
     func swap(to end: Offset) -> String { "\(digits)-\(SegmentName(end).digits).swap" }
 
-    /// The segment and the end that a name made by `swap` is of.
+    /// Parses a name returned by `swap`.
     static func parseSwap(_ name: String) -> (SegmentName, end: Offset)? {
         let parts = name.dropLast(5).split(separator: "-", omittingEmptySubsequences: false)
         guard name.hasSuffix(".swap"), parts.count == 2, let first = SegmentName(parts[0]),

@@ -2,12 +2,11 @@ import Essentials
 import NIOCore
 import Records
 
-/// What speeds up looking into one segment, by offset and by time.
+/// The sparse offset and time indexes of one segment.
 ///
-/// An index can always be made again from the segment's batches. It is kept in memory for the segment that
-/// is written, and in two files (`.index`, `.timeindex`) for the others. The files end in a footer with a
-/// checksum and with what they belong to, so that one which is missing, cut, stale or another segment's is
-/// noticed, and made again.
+/// They are kept in memory for the active segment, and in `.index` and `.timeindex` files for the others. S1: indexes
+/// may vanish or lie. A checksummed footer identifies the segment, so a missing, truncated, stale or foreign file is
+/// detected and rebuilt from the batches.
 struct SegmentIndex: Equatable {
     /// A batch starts at `position`, and its last offset is the segment's base plus `relativeOffset`.
     struct OffsetEntry: Equatable {
@@ -15,14 +14,14 @@ struct SegmentIndex: Equatable {
         var position: UInt32
     }
 
-    /// No timestamp up to the batch that ends with the segment's base plus `relativeOffset`, that
-    /// one included, is larger than `timestamp`, which is that batch's.
+    /// `timestamp` is the largest up to the batch that ends at the base offset plus `relativeOffset`, and is that
+    /// batch's.
     struct TimeEntry: Equatable {
         var timestamp: Int64
         var relativeOffset: UInt32
     }
 
-    /// A state to return to; `add` after it is undone.
+    /// A state that `restore` rolls back to.
     struct Mark {
         fileprivate var offsets: Int
         fileprivate var times: Int
@@ -45,8 +44,7 @@ struct SegmentIndex: Equatable {
         self.interval = interval
     }
 
-    /// Takes note of the batch at `position`, the next after those already added, or the last one
-    /// that has an entry.
+    /// Adds the batch at `position`, which must be the next batch or the one with the last entry.
     mutating func add(_ batch: RecordBatchHeader, at position: Int) {
         if let last = offsets.last, Int(last.position) == position {
             bytesSinceEntry = batch.totalSize
@@ -71,13 +69,13 @@ struct SegmentIndex: Equatable {
         times.append(TimeEntry(timestamp: maxTimestamp, relativeOffset: maxTimestampOffset))
     }
 
-    /// Where a walk towards the batch with `offset` may start.
+    /// Returns the location from which to scan for the batch with `offset`.
     func place(for offset: Offset) -> BatchPlace {
         let relative = UInt32(clamping: offset - baseOffset)
         return place(before: offsets.partitioningIndex { $0.relativeOffset > relative })
     }
 
-    /// Where a walk to the end of the segment may start.
+    /// The location from which to scan for the end of the segment.
     var lastPlace: BatchPlace { place(before: offsets.count) }
 
     private func place(before entry: Int) -> BatchPlace {
@@ -88,7 +86,7 @@ struct SegmentIndex: Equatable {
             known: .lastOffset(baseOffset + Int64(entry.relativeOffset)))
     }
 
-    /// Where a walk towards the first batch with a timestamp of at least `timestamp` may start.
+    /// Returns the offset from which to scan for the first batch with a timestamp of at least `timestamp`.
     func offset(before timestamp: Int64) -> Offset {
         let after = times.partitioningIndex { $0.timestamp >= timestamp }
         return after == 0 ? baseOffset : baseOffset + Int64(times[after - 1].relativeOffset)
@@ -108,8 +106,7 @@ struct SegmentIndex: Equatable {
         maxTimestampOffset = mark.maxTimestampOffset
     }
 
-    /// Forgets the batches from `cut` on, and some before; all from `lastPlace` up to `cut` have to be
-    /// added again.
+    /// Drops the entries from `position` on; the caller must add the batches from `lastLocation` up to it again.
     mutating func rewind(to cut: Int) {
         let kept = offsets.partitioningIndex { Int($0.position) >= cut }
         offsets.removeLast(offsets.count - kept)
@@ -117,7 +114,7 @@ struct SegmentIndex: Equatable {
             self = SegmentIndex(baseOffset: baseOffset, interval: interval)
             return
         }
-        // What was known when the last entry's batch had been added; `add` goes on from that one.
+        // Restore the state after the last entry's batch, from which `add` continues.
         let keptTimes = times.partitioningIndex { $0.relativeOffset > last.relativeOffset }
         times.removeLast(times.count - keptTimes)
         maxTimestamp = times.last?.timestamp ?? -1
@@ -162,9 +159,9 @@ extension SegmentIndex {
         return Array(bytes.readableBytesView)
     }
 
-    /// The index that these files hold; `nil` unless both are whole and this segment's.
+    /// Decodes the index files; returns `nil` unless both are complete and belong to this segment.
     ///
-    /// Its interval is what it was made with, whatever the log's is now.
+    /// The index keeps the interval it was built with.
     init?(
         offsets offsetBytes: [UInt8], times timeBytes: [UInt8], baseOffset: Offset,
         segmentSize: Int
@@ -188,14 +185,14 @@ extension SegmentIndex {
         }
         maxTimestamp = times.last?.timestamp ?? -1
         maxTimestampOffset = times.last?.relativeOffset ?? 0
-        // The entry that `encoded` adds for the last batches is not kept: an index is the same however often its log
-        // was closed in between, so that it can be checked against the segment.
+        // Drop the final entry that `encoded` adds, so that an index does not depend on how often its log was closed
+        // and can be checked against the segment.
         if !times.isEmpty, offsets.last.map({ $0.relativeOffset < maxTimestampOffset }) ?? true {
             times.removeLast()
         }
     }
 
-    /// The entries alone, if the footer is right.
+    /// Returns the entries without the footer, if the footer is valid.
     private mutating func unfooted(_ bytes: [UInt8], _ segmentSize: Int) -> ByteBuffer? {
         guard bytes.count >= Self.footerSize else { return nil }
         let crc = bytes.withUnsafeBytes {

@@ -1,9 +1,9 @@
 import Essentials
 import Records
 
-/// One pass over a segment's batches, up to the first that is not what it has to be there.
+/// One pass over a segment's batches, up to the first invalid one.
 struct SegmentWalk {
-    /// The disk did not give back the batch at `position`.
+    /// A failed read of the batch at `position`.
     struct FailedRead {
         var position: Int
         var error: LogError
@@ -12,18 +12,18 @@ struct SegmentWalk {
     private let segment: Segment
     private let epochs: EpochCache
     private let checksCRC: Bool
-    /// Where the first batch is that is looked at.
+    /// The location of the first batch to check.
     var start: BatchPlace
-    /// Where the pass failed that found the epochs.
+    /// The failed read of the epoch scan, if any.
     ///
-    /// This one fails there too, even if the disk would answer now: the batches of an epoch that was missed would look like
-    /// a torn tail, and be cut off.
+    /// This pass fails there too, even if the disk would succeed now: the batches of a missed epoch would look like a
+    /// torn tail and be truncated (S15).
     var failedRead: FailedRead?
-    /// The records below are deleted, so their batches only have to lead to the next one.
+    /// The records below are deleted, so their batches only need valid framing.
     var logStart = Offset(0)
 
     private(set) var index: SegmentIndex
-    /// Where the last good batch ends.
+    /// The position after the last valid batch.
     private(set) var end = 0
     private(set) var nextOffset: Offset
     private(set) var flaw: LogError?
@@ -38,7 +38,7 @@ struct SegmentWalk {
         index = SegmentIndex(baseOffset: segment.baseOffset, interval: segment.interval)
     }
 
-    /// Like `run`, but ends where the disk does not give back what is on it, and returns its error.
+    /// Like `run`, but returns the error of a failed read instead of throwing it.
     mutating func runAsFarAsReadable() throws(LogError) -> LogError? {
         do throws(LogError) {
             try run()
@@ -49,7 +49,7 @@ struct SegmentWalk {
         }
     }
 
-    /// - Throws: when the file can't be read; what is wrong with its bytes is in `flaw`.
+    /// - Throws: if a read fails; corruption is reported in `corruption`.
     mutating func run() throws(LogError) {
         end = start.position
         var scanner = try segment.scanner(from: start, epochs: epochs, checksCRC: checksCRC)

@@ -1,19 +1,16 @@
-/// Room on a log directory's disk that is kept for when there is none: to note what must not be forgotten, to
-/// delete records, to stop and to start again.
+/// A preallocated file that is released on a full disk, so that checkpoints, deletions and restarts still work.
 ///
-/// It is a file that nothing is written to. Every call waits for the disk.
+/// Every call blocks on the disk.
 package struct SpaceReserve: Sendable {
     package static let fileName = ".reserve"
 
-    /// How much is kept, and when a disk counts as full.
+    /// The size of the reserve, and the thresholds for a full disk.
     package struct Limits: Sendable, Hashable {
-        /// The bytes of the file: little of a small disk, and on none more than is ever needed.
+        /// The size of the file: 1/64 of the disk, at most 16 MiB.
         package let reserve: Int
-        /// With less than this free beside the reserve the disk is full.
+        /// The disk is full with less free space than this, besides the reserve.
         package let least: Int
-        /// With this much free, the reserve being given up, it is full no longer.
-        ///
-        /// That is so much more than `least` that the disk is not full again a moment later.
+        /// The free space, without a reserve, at which the disk is no longer full; the margin prevents flapping.
         package let enough: Int
 
         package init(total: Int) {
@@ -32,13 +29,12 @@ package struct SpaceReserve: Sendable {
         fileSystem = directory.fileSystem
     }
 
-    /// Finds out whether there is room for more than must be written; if not, the reserve is given up.
+    /// Returns whether the disk has enough free space for appends, and releases the reserve if not.
     ///
-    /// A full disk has room again only once the reserve could be made anew: the free space that a file
-    /// system names says nothing of quotas.
+    /// A full disk recovers only once the reserve can be recreated, because reported free space ignores quotas.
     ///
-    /// - Parameter wasFull: whether there was none before.
-    /// - Throws: when the disk does not say.
+    /// - Parameter wasFull: whether the previous check returned false.
+    /// - Throws: if the free space cannot be determined.
     package func hasRoom(wasFull: Bool) throws(FileError) -> Bool {
         if wasFull { try fileSystem.remove(path) }
         guard let space = try fileSystem.space(at: directory) else {
@@ -48,7 +44,7 @@ package struct SpaceReserve: Sendable {
         let limits = Limits(total: space.total)
         if !wasFull, let size = try fileSystem.size(of: path) {
             if size > limits.reserve {
-                // It was made on a larger disk, and would count as room here once it is given up.
+                // It was created on a larger disk, and releasing it would make this one look healthy.
                 try fileSystem.remove(path)
                 return try hasRoom(wasFull: false)
             }

@@ -1,9 +1,9 @@
 import Synchronization
 
-/// Whether a log directory can still be relied on; shared by its logs and its flusher.
+/// The health of a log directory, shared by its logs and its flusher.
 ///
-/// It only ever turns bad: after a failed sync the kernel may have dropped what it could not write,
-/// so that a later sync which succeeds proves nothing. A directory that is opened again has a new one.
+/// S6: a failed sync takes the directory offline for good, because the kernel may have dropped the unwritten pages and
+/// a later successful sync proves nothing. A reopened directory has a new instance.
 package final class StorageHealth: Sendable {
     private let isFailed = Atomic<Bool>(false)
     private let isFinal = Atomic<Bool>(false)
@@ -12,7 +12,7 @@ package final class StorageHealth: Sendable {
 
     package init() {}
 
-    /// What went wrong first; `nil` while all is well.
+    /// The first failure; `nil` while the directory is healthy.
     package var failure: LogError? {
         guard isFailed.load(ordering: .acquiring) else { return nil }
         return state.withLock { $0.failure }
@@ -26,7 +26,7 @@ package final class StorageHealth: Sendable {
     /// Whether this process must not open the directory again.
     package var needsRestart: Bool { isFinal.load(ordering: .acquiring) }
 
-    /// Takes the directory offline; the first reason stays.
+    /// Takes the directory offline; only the first reason is kept.
     package func fail(_ reason: String, needsRestart: Bool = false) {
         if needsRestart { isFinal.store(true, ordering: .releasing) }
         let observers = state.withLock { state -> [@Sendable (LogError) -> Void] in
@@ -39,14 +39,14 @@ package final class StorageHealth: Sendable {
         for observer in observers { observer(.offline(reason)) }
     }
 
-    /// Takes the directory offline if `error` is a failed sync, and returns what to throw then.
+    /// Takes the directory offline if `error` is a failed sync, and returns the error to throw.
     func noting(_ error: LogError) -> LogError {
         guard case .io(let cause) = error, cause.isFailedSync else { return error }
         fail("\(cause)")
         return failure ?? error
     }
 
-    /// Runs `body`, lets its failure appear as a log's, and takes note of it.
+    /// Runs `body`, wrapping its error in `LogError` and taking the directory offline after a failed sync.
     func watch<T>(_ body: () throws(FileError) -> T) throws(LogError) -> T {
         do throws(FileError) {
             return try body()
@@ -55,7 +55,7 @@ package final class StorageHealth: Sendable {
         }
     }
 
-    /// Calls `body` once, on the thread that finds it out, when the directory fails.
+    /// Calls `body` once when the directory fails, on the thread that detects the failure.
     package func onFailure(_ body: @escaping @Sendable (LogError) -> Void) {
         let failure = state.withLock { state -> LogError? in
             if state.failure == nil { state.observers.append(body) }

@@ -1,20 +1,19 @@
 import Essentials
 import Records
 
-/// How the transactions in a part of a log ended, by their markers.
+/// The outcomes of the transactions in a log range, from their markers.
 ///
-/// A transaction's records may not be told from others before its marker is seen, which can lie far
-/// behind them, so that this is found out before anything else.
+/// A marker can lie far after its records, so compaction collects outcomes in a separate pass.
 struct TransactionFates {
     /// For each producer, the offsets from the first record of each aborted transaction to its marker.
     private var aborted: [Int64: [Range<Offset>]] = [:]
-    /// Where the transactions begin that no marker was found for.
+    /// The start offsets of transactions without a marker, by producer.
     private var open: [Int64: Offset] = [:]
 
-    /// The first record of a transaction whose fate is not known; `nil` when all are.
+    /// The first offset of the oldest transaction without a marker, if any.
     var firstUndecided: Offset? { open.values.min() }
 
-    /// Takes note of a batch; in the order of their offsets.
+    /// Records a batch, in offset order.
     mutating func note(_ header: RecordBatchHeader, marker: TransactionMarker?) {
         guard header.producerID >= 0 else { return }
         if header.isControl {

@@ -2,10 +2,9 @@ import Essentials
 import NIOCore
 import Records
 
-/// The aborted transactions whose markers lie in one segment, in the order of those (`.txnindex`).
+/// The aborted transactions whose markers are in one segment, in marker order (`.txnindex`).
 ///
-/// The file is Kafka's: for each a version (2), the producer's id (8), first offset (8), last offset (8)
-/// and last stable offset (8).
+/// The format is Kafka's: version (2), producer id (8), first offset (8), last offset (8), last stable offset (8).
 package struct TransactionIndex: Sendable, Equatable {
     static let entrySize = 34
     private static let version: Int16 = 0
@@ -14,7 +13,7 @@ package struct TransactionIndex: Sendable, Equatable {
 
     package init() {}
 
-    /// What a file says; `nil` unless it is whole and makes sense.
+    /// Returns `nil` unless the file is complete and valid.
     package init?(decoding bytes: [UInt8]) {
         guard bytes.count % Self.entrySize == 0 else { return nil }
         var buffer = ByteBuffer(bytes: bytes)
@@ -47,14 +46,14 @@ package struct TransactionIndex: Sendable, Equatable {
         entries.append(entry)
     }
 
-    /// Forgets those whose markers are among `markers`; returns whether there were any.
+    /// Removes the entries with these marker offsets; returns whether there were any.
     mutating func remove(markers: Set<Offset>) -> Bool {
         let count = entries.count
         entries.removeAll { markers.contains($0.lastOffset) }
         return entries.count < count
     }
 
-    /// Forgets those whose markers lie at `end` or above; returns whether there were any.
+    /// Removes the entries with markers at or above `end`; returns whether there were any.
     mutating func truncate(to end: Offset) -> Bool {
         let kept = entries.partitioningIndex { $0.lastOffset >= end }
         guard kept < entries.count else { return false }
@@ -63,11 +62,10 @@ package struct TransactionIndex: Sendable, Equatable {
     }
 }
 
-/// Shows whether the file of a segment's transaction index is complete.
+/// The entry count and checksum that verify a transaction index file.
 struct TransactionIndexSummary: Sendable, Equatable {
     var segment: Offset
     var count: Int
-    /// Of the file's bytes.
     var crc: UInt32
 
     init(segment: Offset, count: Int, crc: UInt32) {

@@ -1,17 +1,16 @@
 import Essentials
 import Records
 
-/// The aborted transactions of a log, by the segment that was written when their markers came.
+/// A log's aborted transactions, indexed by the segment that was active when their markers were appended.
 ///
-/// What is in a piece's file is known by its summary; the last pieces that were asked for are in memory.
-/// A piece stays when compaction merges its segment with others, and goes when none of the log's segments
-/// starts as early.
+/// Each index file is verified by its summary, and recently used ones are cached. A file survives when compaction
+/// merges its segment, and is removed once the first segment starts above it.
 struct TransactionIndexes {
     private struct Piece {
         var summary: TransactionIndexSummary
-        /// `nil` if it has to be read.
+        /// `nil` if not loaded.
         var index: TransactionIndex?
-        /// Whether the file holds what `index` does.
+        /// Whether the file matches `index`.
         var isWritten = true
     }
 
@@ -20,7 +19,7 @@ struct TransactionIndexes {
 
     private let directory: String
     private let fileSystem: any FileSystem
-    /// In the order of their segments; none is empty.
+    /// In segment order; none is empty.
     private var pieces: [Piece] = []
 
     init(directory: String, fileSystem: any FileSystem) {
@@ -37,19 +36,19 @@ struct TransactionIndexes {
 
     // MARK: Reading
 
-    /// The aborted transactions that have records from `offset` on and below `end`, or may have.
+    /// Returns the aborted transactions that may have records in `offset..<end`.
     mutating func aborted(
         from offset: Offset, below end: Offset
     ) throws(LogError) -> [AbortedTransaction] {
         guard !pieces.isEmpty, offset < end else { return [] }
         var found: [AbortedTransaction] = []
-        // What lies in earlier pieces ended below the next one's segment.
+        // Transactions in earlier files ended below the next file's segment.
         let start = max(0, pieces.partitioningIndex { $0.summary.segment > offset } - 1)
         for number in start..<pieces.count {
             let entries = try load(number).entries
             for entry in entries[entries.partitioningIndex { $0.lastOffset >= offset }...] {
                 if entry.firstOffset < end { found.append(entry) }
-                // No transaction that ended later has anything below.
+                // No later transaction has records below `end`.
                 if entry.lastStableOffset >= end { return found }
             }
         }
@@ -62,7 +61,7 @@ struct TransactionIndexes {
         guard let index = try read(summary) else {
             throw .unexpectedFile(
                 path(summary.segment),
-                reason: "it is not the index that was written")
+                reason: "it does not match its checksum")
         }
         pieces[number].index = index
         let loaded = pieces.indices.dropLast().filter {
@@ -72,7 +71,7 @@ struct TransactionIndexes {
         return index
     }
 
-    /// The entries that `summary` speaks of; `nil` if the file does not begin with them.
+    /// Reads the entries that `summary` describes; `nil` if the file does not start with them.
     private func read(_ summary: TransactionIndexSummary) throws(LogError) -> TransactionIndex? {
         let bytes = try io { () throws(FileError) in
             try fileSystem.readFile(path(summary.segment))
@@ -86,7 +85,7 @@ struct TransactionIndexes {
         return index
     }
 
-    /// Takes over the pieces that a snapshot speaks of; false if one is not there as it was.
+    /// Adopts the files that a snapshot lists; returns false if one is missing or does not match.
     mutating func adopt(_ summaries: [TransactionIndexSummary]) throws(LogError) -> Bool {
         pieces = []
         for summary in summaries {
@@ -103,12 +102,12 @@ struct TransactionIndexes {
 
     /// Adds a transaction whose marker was appended to the segment at `segment`.
     mutating func append(_ entry: AbortedTransaction, to segment: Offset) {
-        // Compaction may have merged the segment of the last piece with those before it.
+        // Compaction may have merged the last file's segment into an earlier one.
         let segment = max(segment, pieces.last?.summary.segment ?? segment)
         if pieces.last?.summary.segment != segment {
-            // A file of this name says nothing about this log.
+            // An existing file with this name is stale.
             try? fileSystem.remove(path(segment))
-            // Only the last piece is always in memory.
+            // Only the last index stays in memory.
             if let last = pieces.indices.last, pieces[last].isWritten { pieces[last].index = nil }
             pieces.append(
                 Piece(
@@ -125,12 +124,12 @@ struct TransactionIndexes {
             let file = try fileSystem.open(path(segment), position == 0 ? .create : .readWrite)
             try file.write(array: TransactionIndex.encode(entry), at: position)
         } catch {
-            // What is in memory holds, and is written again when the log is closed.
+            // The in-memory index is authoritative, and is rewritten when the log is closed.
             pieces[last].isWritten = false
         }
     }
 
-    /// Writes what could not be written before.
+    /// Retries the failed writes.
     mutating func writeOutstanding() {
         for number in pieces.indices where !pieces[number].isWritten { write(number) }
     }
@@ -146,7 +145,7 @@ struct TransactionIndexes {
         }
     }
 
-    /// Forgets what ended at `end` or above: the log is cut there.
+    /// Removes the transactions whose markers are at or above `end`.
     mutating func truncate(to end: Offset) throws(LogError) {
         while let last = pieces.indices.last {
             if pieces[last].summary.segment >= end {
@@ -167,7 +166,7 @@ struct TransactionIndexes {
         }
     }
 
-    /// Forgets the transactions whose markers compaction has removed: a reader would wait for those in vain.
+    /// Removes the transactions whose markers compaction has removed, since a consumer would wait for them forever.
     mutating func forget(markers: Set<Offset>) throws(LogError) {
         guard let first = markers.min(), let last = markers.max() else { return }
         for number in pieces.indices.reversed() {
@@ -183,7 +182,7 @@ struct TransactionIndexes {
                     write(number)
                 }
             }
-            // All in the pieces before ended below this one's segment.
+            // Transactions in earlier files ended below this file's segment.
             if pieces.indices.contains(number), pieces[number].summary.segment <= first { return }
         }
     }
@@ -194,18 +193,18 @@ struct TransactionIndexes {
         pieces.remove(at: number)
     }
 
-    /// Forgets the pieces of segments before `segment`, the first that is left.
+    /// Removes the indexes of segments before `segment`, the first remaining one.
     mutating func removeAll(before segment: Offset) {
         while let first = pieces.first, first.summary.segment < segment {
-            // One that stays is removed at the next start.
+            // The next start removes a leftover.
             try? fileSystem.remove(path(first.summary.segment))
             pieces.removeFirst()
         }
     }
 
-    /// Makes the files those of the pieces in memory, after all was made again.
+    /// Makes the files match the in-memory indexes after a rebuild.
     ///
-    /// - Parameter found: the segments that there are files of.
+    /// - Parameter found: the segments that have index files.
     mutating func alignFiles(found: [Offset]) {
         let kept = Set(pieces.map(\.summary.segment))
         for segment in found where !kept.contains(segment) {

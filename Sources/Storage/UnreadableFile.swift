@@ -1,4 +1,4 @@
-/// A file of a log in which a read has failed; it is read again, on any thread, until the disk returns all of it.
+/// A log file with a failed read, which is retried on any thread until the whole file is readable.
 package struct UnreadableFile: Sendable {
     package let path: String
     private let fileSystem: any FileSystem
@@ -10,7 +10,7 @@ package struct UnreadableFile: Sendable {
         self.fileSystem = fileSystem
     }
 
-    /// Reads on from where the last attempt failed, and returns whether the file is still unreadable.
+    /// Resumes reading where the last attempt failed, and returns whether the file is still unreadable.
     package mutating func isStillUnreadable() -> Bool {
         var window = [UInt8](repeating: 0, count: 1 << 20)
         do throws(FileError) {
@@ -22,7 +22,7 @@ package struct UnreadableFile: Sendable {
                 position += count
             }
         } catch {
-            // Retention may have removed the file. Any other error is judged when the log meets it.
+            // Retention may have removed the file. The log handles any other error when it encounters it.
             return error.isUnreadable
         }
     }
