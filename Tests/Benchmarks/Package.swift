@@ -1,10 +1,9 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Programs that measure single modules: swift run --package-path Tests/Benchmarks -c release NAME.
+/// Microbenchmarks of single modules: swift run --package-path Tests/Benchmarks -c release NAME.
 ///
-/// A package of its own, so that nobody who builds Millrace pays for it. `Sources` is that of
-/// Millrace.
+/// This is a separate package, so that it does not slow down Millrace's build. It shares Millrace's `Sources`.
 let settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),

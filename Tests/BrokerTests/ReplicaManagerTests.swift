@@ -414,7 +414,7 @@ struct ReplicaManagerTests {
                     _ = try await cluster.consume("bad", at: 1)
                     return false
                 } catch let error as Failure {
-                    return error.code == .kafkaStorageError && error.message.contains("damaged")
+                    return error.code == .kafkaStorageError && error.message.contains("corrupt")
                 }
             }
         }

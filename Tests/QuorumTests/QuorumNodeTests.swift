@@ -324,7 +324,7 @@ import Testing
             let first = members[0]
             try await eventually("the corruption is found") {
                 try await first.node.onLoop {
-                    $0.problems.map(\.text).first { $0.contains("is damaged") }
+                    $0.problems.map(\.text).first { $0.contains("is corrupt") }
                 }
             }
             #expect(members[0].witness.account.records == [])

@@ -4,7 +4,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// A directory that was closed in order, with a log of several segments and an empty one.
+/// A cleanly closed directory, with one log of several segments and an empty one.
 private func closedDirectory() throws -> TemporaryDirectory {
     let directory = try TemporaryDirectory()
     let logs = try LogDirectory.open(directory.path)
@@ -26,7 +26,7 @@ private func closedDirectory() throws -> TemporaryDirectory {
     return directory
 }
 
-/// Opens the directory, and expects the logs to be what they were.
+/// Opens the directory, and expects the logs to be unchanged.
 private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) throws {
     let logs = try LogDirectory.open(directory.path)
     #expect(logs.wasCleanShutdown, comment)
@@ -52,7 +52,7 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
 }
 
 @Suite("The list of closed logs") struct ClosedLogTests {
-    @Test("Opens logs without a look into their folders") func opensLogs() throws {
+    @Test("Opens logs without reading their folders") func opensLogs() throws {
         let directory = try closedDirectory()
         let disk = FaultyDisk()
         let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -65,7 +65,7 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
         try expectAll(in: try closedDirectory(), "as it was")
     }
 
-    @Test("Holds for the next stop, too, where a log was not opened") func isCarriedOn() throws {
+    @Test("Carries unopened logs over to the next shutdown") func isCarriedOn() throws {
         let directory = try closedDirectory()
         for _ in 0..<2 {
             let logs = try LogDirectory.open(directory.path)
@@ -77,8 +77,8 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
         try expectAll(in: directory, "carried on")
     }
 
-    /// S1: the log is the truth, whatever the files beside it say.
-    @Test("May vanish, be damaged or be of another stop") func mayLie() throws {
+    /// S1: the log is the truth, whatever auxiliary files say.
+    @Test("May be missing, corrupt or stale") func mayLie() throws {
         let original = try closedDirectory()
         let list = try original.bytes(".closed-logs")
         var flipped = list
@@ -104,7 +104,7 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
         }
     }
 
-    @Test("Does not count for a log that has changed since") func changedLogs() throws {
+    @Test("Is ignored for a log that has changed since") func changedLogs() throws {
         let directory = try closedDirectory()
         let last = try #require(
             try LocalFileSystem().contents(of: "\(directory.path)/t-0").last {
@@ -119,7 +119,7 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
         #expect(try logs.openLog("t-1").1.outcome != .trusted)
     }
 
-    @Test("Is of no use after a crash, nor a second time") func afterACrash() throws {
+    @Test("Is not used after a crash, or a second time") func afterACrash() throws {
         let directory = try closedDirectory()
         let list = try directory.bytes(".closed-logs")
         let logs = try LogDirectory.open(directory.path)
@@ -135,7 +135,7 @@ private func expectAll(in directory: TemporaryDirectory, _ comment: Comment) thr
         #expect(again.logEndOffset == 93)
     }
 
-    @Test("Leaves out a log in whose folder there is something else") func leftovers() throws {
+    @Test("Omits a log whose folder has unexpected files") func leftovers() throws {
         let directory = try closedDirectory()
         let logs = try LogDirectory.open(directory.path)
         let (log, _) = try logs.openLog("t-0", config: smallSegments())

@@ -28,7 +28,7 @@ extension LogRead {
 }
 
 extension Log {
-    /// Performs reads until one is answered, each after `between`.
+    /// Performs reads until one has a result, calling `between` before each.
     fileprivate func settled<Answer>(
         _ read: LogRead<Answer>, between: () throws -> Void = {}
     ) throws -> Answer? {
@@ -96,7 +96,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     let directory = try TemporaryDirectory()
     let (log, _) = try Log.open(
         at: directory.path, config: smallSegments(), afterCleanShutdown: false)
-    // Without a timestamp (-1), and with times that fall.
+    // Without a timestamp (-1), and with decreasing timestamps.
     let times: [Int64] = (0..<60).map { $0 % 7 == 0 ? -1 : 1_000 - $0 }
     for time in times { try log.append(1, timestamp: time) }
     try log.flush()
@@ -132,7 +132,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     let directory = try TemporaryDirectory()
     let warm = FaultyDisk()
     let log = try coldLog(in: directory, warm)
-    // Older segments' files are opened, and their indexes loaded, elsewhere: once.
+    // Older segments' files and indexes are loaded once, on another thread.
     _ = try log.settledRead(from: 30)
     let waits = warm.diskReadCount
     let read = try log.readCached(from: 30, below: .max, maxBytes: 300)
@@ -148,7 +148,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
             let cold = try log.readCached(from: offset, below: 60, maxBytes: 5_000).cold()
             func cut() throws {
                 try log.truncate(to: 36)
-                // Other records at the same offsets, and at other places.
+                // Other records at the same offsets, but at other positions.
                 while log.logEndOffset < 60 { try log.append(2, size: 33, epoch: 2) }
             }
             if cutsFirst { try cut() }
@@ -236,7 +236,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     for isDropped in [false, true] {
         if isDropped { file.dropCache() }
         let count = try read.withUnsafeMutableBytes { try file.readCached(into: $0, at: 50_000) }
-        // The system decides whether the bytes are in memory; they have to be right either way.
+        // The kernel decides whether the bytes are cached; they must be correct either way.
         if let count {
             #expect(count == 50_000)
             #expect(read[..<count].elementsEqual(bytes[50_000...]))
@@ -246,7 +246,7 @@ func aColdReadFindsWhatAWarmOneDoes(seed: UInt64) throws {
     #expect(past == 0 || past == nil)
 }
 
-/// After a start nothing is known of the segment that is written but how long it is.
+/// After a start only the size of the active segment is known.
 @Test func anAppendAfterAStartWaitsForNoDiskOnceItIsPrepared() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk { _ in false }

@@ -4,7 +4,7 @@ import Records
 import Storage
 import Testing
 
-/// E11, T10, S9: records of aborted transactions go, and what readers of committed records see stays.
+/// E11, T10, S9: aborted records are removed, and read_committed results do not change.
 @Suite("Compaction of transactions")
 struct CompactedTransactionsTests {
     private let temporary: TemporaryDirectory
@@ -38,7 +38,7 @@ struct CompactedTransactionsTests {
         try log.batches().filter(\.header.isControl).map(\.header.baseOffset)
     }
 
-    @Test("Records of an aborted transaction go, and take nobody's place")
+    @Test("Aborted records are removed, and supersede nothing")
     func aborted() throws {
         try append(1, ("a", "1"), ("b", "1"))
         try end(1, commits: true)
@@ -53,12 +53,11 @@ struct CompactedTransactionsTests {
         #expect(summary.abortedRecords == 3)
         #expect(table(try log.keyed()) == ["a": "1", "b": "3"])
         #expect(Set(try log.keyed().keys) == [0, 8])
-        // The markers say that the records which are left count, and that those which other replicas may
-        // still have do not.
+        // The markers show that the remaining records are committed, and that those on other replicas are aborted.
         #expect(try markers() == [2, 6, 7, 9])
     }
 
-    @Test("A marker goes when its time is over and no record of its transaction is left")
+    @Test("A marker is removed once it has expired and its records are gone")
     func markersGo() throws {
         var policy = CompactionPolicy()
         policy.deleteRetention = .seconds(60)
@@ -84,8 +83,7 @@ struct CompactedTransactionsTests {
         try again("a")
         #expect(log.expireProducers(before: 62_000, belowOffset: .max) == 1)
         _ = try #require(try log.compact(policy, now: 62_000 + day))
-        // The first marker's records are gone, so that its time begins; that of the aborted transaction's
-        // marker is over.
+        // The first marker's records are gone, so its retention starts; the abort marker has expired.
         #expect(try markers() == [1, 5])
         #expect(try log.abortedTransactions(from: 0, below: 9) == [])
         try again("y")
@@ -114,7 +112,7 @@ struct CompactedTransactionsTests {
         #expect(table(try log.keyed()) == ["a": "3"])
     }
 
-    @Test("A marker above the limit, even in the segment that is written, tells its records' fate")
+    @Test("A marker above the limit, even in the active segment, decides its records' outcome")
     func markerAbove() throws {
         try log.put(Keyed(key: "a", value: "1"))
         try append(1, ("a", "2"))
@@ -140,7 +138,7 @@ struct CompactedTransactionsTests {
         #expect(try other.keyed().count == 2)
     }
 
-    @Test("All dirty again, as after the loss of the checkpoint, it comes to the same")
+    @Test("Recompacting after a lost checkpoint gives the same result")
     func again() throws {
         for number in 0..<40 {
             let producer = Int64(number % 3)
@@ -164,7 +162,7 @@ struct CompactedTransactionsTests {
         #expect(try again.keyed() == kept)
     }
 
-    /// What a reader of committed records makes of the batches.
+    /// The records that a read_committed consumer gets from the batches.
     private func committed(_ batches: [StoredBatch]) throws -> [String: String] {
         var pending: [Int64: [Record]] = [:]
         var records: [Record] = []

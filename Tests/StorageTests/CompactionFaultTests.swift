@@ -7,7 +7,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// Lets the call fail that comes after so many others.
+/// Fails the call that follows the given number of successful ones.
 private final class Countdown: Sendable {
     private let left: Mutex<Int>
 
@@ -25,7 +25,7 @@ private final class Countdown: Sendable {
     }
 }
 
-/// D8, S8: without room a change fails as a whole, and succeeds once there is room.
+/// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
 @Test func aCompactionWithoutRoomChangesNothingAndIsMadeOnceThereIsRoom() throws {
     var number = 0
     var wasReached = true
@@ -46,7 +46,7 @@ private final class Countdown: Sendable {
             return countdown.next() ? ENOSPC : nil
         }
         do {
-            // As the broker does, the test calls off a segment that can't be put in place.
+            // Like the broker, the test cancels a segment that cannot be installed.
             let survey = log.compactionSurvey(below: .max)
             var compaction = try LogCompaction(
                 survey, policy: CompactionPolicy(), options: CompactionOptions(now: 10_000))
@@ -89,7 +89,7 @@ private final class Countdown: Sendable {
     #expect(number > 8)
 }
 
-/// D8, S8: without room a change fails as a whole, and succeeds once there is room.
+/// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
 @Test(arguments: [EIO, EMFILE, ENOSPC])
 func whateverFailsInACompactionNothingIsMissingAtTheNextStart(code: Int32) throws {
     var number = 0

@@ -5,7 +5,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// One compacted log, driven at random through power failures.
+/// Drives one compacted log through random operations and power losses.
 private struct Run {
     let seed: UInt64
     let disk: SimulatedDisk
@@ -14,17 +14,17 @@ private struct Run {
     var log: Log
     var config: LogConfig
 
-    // What the log must hold, by a simple account of the same calls.
+    // A simple model of what the log must hold.
     struct Entry {
         var record: Keyed
         var epoch: LeaderEpoch
     }
 
-    /// All that was appended, and not truncated for sure.
+    /// Everything appended and not certainly truncated.
     var entries: [Offset: Entry] = [:]
-    /// What was to be there before, and may come back where it was not durable.
+    /// Earlier records, which may reappear if their removal was not durable.
     var attempts: [Offset: [Entry]] = [:]
-    /// What was removed for sure.
+    /// Records that were certainly removed.
     var gone: Set<Offset> = []
     var durable: Offset = 0
     var committed: Offset = 0
@@ -34,9 +34,9 @@ private struct Run {
     var compactedEnd: Offset = 0
     var epoch: LeaderEpoch = 0
     var counter = 0
-    /// Where the log is about to start anew when the power fails.
+    /// The offset of a full truncation in progress.
     var newStart: Offset?
-    /// Whether an orderly restart is under way.
+    /// Whether a clean restart is in progress.
     var isRestarting = false
 
     init(seed: UInt64) throws {
@@ -64,7 +64,7 @@ private struct Run {
                     key: "\(Int.random(in: 0..<12, using: &generator))",
                     value: isTombstone ? nil : "value \(counter)", timestamp: Int64(counter))
                 records.append(record)
-                // Also if the append fails, since some of it may be there after a crash.
+                // Even if the append fails, since part of it may survive a crash.
                 if let other = entries[offset] { attempts[offset, default: []].append(other) }
                 entries[offset] = Entry(record: record, epoch: epoch)
                 gone.remove(offset)
@@ -194,7 +194,7 @@ private struct Run {
             }
         } catch let error as LogError {
             if disk.isDown { throw error }
-            // The log has changed under it, unless a call has failed.
+            // The log changed during the compaction, unless a call failed.
             #expect(log.isOutdated(survey) || disk.faultCount > 0, "seed \(seed): \(error)")
         }
     }
@@ -236,7 +236,7 @@ private struct Run {
             do {
                 try open()
                 disk.failPower(after: nil)
-                // It may have failed in something that does not matter.
+                // The failure may have hit a non-essential call.
                 guard disk.isDown else { break }
                 disk.restart()
             } catch {
@@ -254,7 +254,7 @@ private struct Run {
         self.log = log
     }
 
-    /// What is there is all that must be, and goes on from here.
+    /// Checks the recovered log against the model, and continues from its state.
     private mutating func checkRecovered() throws {
         isRestarting = false
         // Old, with all that was committed and may be compacted, or new.
@@ -280,7 +280,7 @@ private struct Run {
         }
     }
 
-    /// For each key its last value, where it was, and nothing that was not there.
+    /// Checks that each key has its last value at its original offset, and that there are no other records.
     func check() throws {
         #expect(log.logEndOffset >= durable, "seed \(seed)")
         #expect(log.logStartOffset >= start, "seed \(seed)")
@@ -322,7 +322,7 @@ private struct Run {
             }
             if disk.isDown { try recover() }
         }
-        // Looking at it may write an index.
+        // Reading the log may write an index.
         disk.failPower(after: nil)
         try check()
     }
@@ -344,7 +344,7 @@ private struct Run {
             {
                 try recoverThroughFaults()
             } else {
-                // It was made whole, or not at all.
+                // The change was atomic.
                 newStart = nil
                 try check()
             }
@@ -370,8 +370,8 @@ private struct Run {
     }
 }
 
-/// D9, S9: after a crash the old segments are there, or the new one; S3, S4, S7, S11: nothing that was
-/// durable is lost, and nothing that was removed is back.
+/// D9, S9: a crash leaves the old segments or the new one; S3, S4, S7, S11: nothing durable is lost, and nothing
+/// removed reappears.
 @Test(arguments: logSeeds) func powerMayFailAtAnyCallOfACompaction(seed: UInt64) throws {
     var run = try Run(seed: seed)
     try run.go(steps: 120)

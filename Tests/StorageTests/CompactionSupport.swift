@@ -29,7 +29,7 @@ func keyedBatch(
     return builder.finish(compression: codec)
 }
 
-/// A transaction's end, as a coordinator writes it.
+/// A transaction marker, as a coordinator writes it.
 func markerBatch(_ producer: Int64, commits: Bool, timestamp: Int64 = 1_000) -> ByteBuffer {
     var builder = RecordBatchBuilder(isControl: true, isTransactional: true)
     builder.producerID = producer
@@ -96,7 +96,7 @@ extension Log {
         return found
     }
 
-    /// What a broker does with a log from time to time.
+    /// Runs a compaction as a broker does.
     ///
     /// - Parameter between: called between the steps.
     @discardableResult

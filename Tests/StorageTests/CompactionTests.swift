@@ -25,7 +25,7 @@ struct CompactionTests {
             .openLog("t-0", config: smallSegments(400))
     }
 
-    @Test("The last value of each key stays where it is")
+    @Test("The last value of each key keeps its offset")
     func lastValues() throws {
         for number in 0..<60 {
             try log.put(
@@ -85,7 +85,7 @@ struct CompactionTests {
         #expect(try again.verify() == nil)
     }
 
-    @Test("Only what is dirty is read for keys, and a key's old value goes from what is clean")
+    @Test("Keys are read only from the dirty range, and superseded in the clean range too")
     func secondTime() throws {
         for number in 0..<30 {
             try log.put(
@@ -112,7 +112,7 @@ struct CompactionTests {
         #expect(Set(try log.keyed().keys) == Set((25..<36).map { Offset(Int64($0)) }))
     }
 
-    @Test("The dirty ratio, and a record that has waited for too long, make it due")
+    @Test("The dirty ratio or the maximum lag makes compaction due")
     func due() throws {
         var policy = CompactionPolicy()
         for number in 0..<20 {
@@ -146,7 +146,7 @@ struct CompactionTests {
         #expect(Set(try log.keyed().keys) == Set((10..<20).map { Offset(Int64($0)) }))
     }
 
-    @Test("Nothing above the limit is touched, or takes anything's place")
+    @Test("Records above the limit are untouched, and supersede nothing")
     func limit() throws {
         for number in 0..<20 {
             try log.put(
@@ -156,7 +156,7 @@ struct CompactionTests {
         try log.flush()
         _ = try log.compact(below: 12)
         #expect(Set(try log.keyed().keys) == Set((11..<20).map { Offset(Int64($0)) }))
-        // Records that are not durable yet take the place of no other.
+        // Records that are not durable yet supersede nothing.
         for number in 20..<30 {
             try log.put(
                 Keyed(key: "k", value: "\(number)"))
@@ -166,7 +166,7 @@ struct CompactionTests {
         #expect(Set(try log.keyed().keys) == Set((19..<30).map { Offset(Int64($0)) }))
     }
 
-    @Test("A segment that is written is closed when its records have waited for long enough")
+    @Test("The active segment is rolled when its records are overdue")
     func quietTopic() throws {
         try log.put(
             Keyed(key: "k", value: "1", timestamp: 1_000))
@@ -182,7 +182,7 @@ struct CompactionTests {
         #expect(log.segmentCount == 2)
     }
 
-    @Test("A tombstone stays for its time, and goes then")
+    @Test("A tombstone is removed only after delete.retention.ms")
     func tombstones() throws {
         try log.put(
             Keyed(key: "a", value: "1"), Keyed(key: "b", value: "1"))
@@ -206,7 +206,7 @@ struct CompactionTests {
             try log.flush()
         }
         try dirty()
-        // The tombstone's time does not begin anew.
+        // The tombstone's retention does not restart.
         _ = try #require(try log.compact(policy, now: 69_999))
         #expect(try log.keyed()[2] == expected[2])
         #expect(try log.batches().compactMap(\.header.deleteHorizon) == [70_000])
@@ -218,13 +218,13 @@ struct CompactionTests {
         #expect(log.logEndOffset == 6)
     }
 
-    @Test("A tombstone's time begins when all that it is about is compacted")
+    @Test("A tombstone's retention starts once the records it deletes are compacted")
     func tombstoneAboveEnd() throws {
         try log.put(Keyed(key: "a", value: "1"))
         try log.put(Keyed(key: "b", value: "1"), Keyed(key: "c", value: nil))
         try log.roll()
         try log.flush()
-        // There is room for two keys.
+        // The map holds two keys.
         let summary = try #require(try log.compact(memory: 72))
         try #require(summary.endOffset == 2)
         #expect(try log.batches().compactMap(\.header.deleteHorizon) == [])
@@ -233,7 +233,7 @@ struct CompactionTests {
         #expect(try log.batches().compactMap(\.header.deleteHorizon).count == 1)
     }
 
-    @Test("Every codec is kept, and what is in it", arguments: Compression.allCases)
+    @Test("Every codec and its records are preserved", arguments: Compression.allCases)
     func codecs(codec: Compression) throws {
         let log = try directory.openLog("c-0", config: smallSegments(3_000)).0
         let text = String(repeating: "some text to be compressed ", count: 20)
@@ -256,7 +256,7 @@ struct CompactionTests {
         }
     }
 
-    @Test("Records without a key go")
+    @Test("Records without a key are removed")
     func keyless() throws {
         try log.put(
             Keyed(key: nil, value: "1"), Keyed(key: "a", value: "1"))
@@ -269,7 +269,7 @@ struct CompactionTests {
         #expect(Set(try log.keyed().keys) == [1])
     }
 
-    @Test("With little memory it is done bit by bit", arguments: [0, 72, 480])
+    @Test("With little memory, compaction proceeds in several passes", arguments: [0, 72, 480])
     func littleMemory(memory: Int) throws {
         for number in 0..<100 {
             try log.put(
@@ -292,7 +292,7 @@ struct CompactionTests {
         #expect(log.firstDirtyOffset == 200)
     }
 
-    @Test("The last batch of a producer stays without its records, others go")
+    @Test("A producer's last batch is kept even if empty, and others are removed")
     func producers() throws {
         func append(_ producer: Int64, _ sequence: Int32, _ key: String, _ time: Int64) throws {
             try log.append(
@@ -307,7 +307,7 @@ struct CompactionTests {
         try append(4, 0, "k", 9_000)
         try log.roll()
         try log.flush()
-        // Old records don't tell of a producer that is known that nobody needs it any more.
+        // A producer with state keeps its last batch, however old its records are.
         #expect(log.expireProducers(before: 2_000, belowOffset: 4) == 1)
         var options = CompactionOptions(now: 10_000)
         options.producerRetention = .seconds(5)
@@ -325,7 +325,7 @@ struct CompactionTests {
         #expect(batches.map(\.baseOffset) == [0, 1, 2, 3, 4, 5])
     }
 
-    @Test("Damage stops it, and changes nothing")
+    @Test("Corruption stops compaction, which changes nothing")
     func damage() throws {
         for number in 0..<30 {
             try log.put(
@@ -349,7 +349,7 @@ struct CompactionTests {
         #expect(log.firstDirtyOffset == 0)
     }
 
-    @Test("A follower takes what its leader has compacted, wherever it had got to")
+    @Test("A follower accepts its leader's compacted batches from any offset")
     func follower() throws {
         for number in 0..<60 {
             try log.put(

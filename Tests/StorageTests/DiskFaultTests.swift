@@ -28,7 +28,7 @@ extension LogRun {
             {
                 try recoverThroughFaults()
             } else {
-                // It was made whole, or not at all.
+                // The change was atomic.
                 newStart = nil
                 try check(log, exactly: nil)
             }
@@ -53,7 +53,7 @@ extension LogRun {
         try checkRecovered()
     }
 
-    /// Stops somehow, has something go wrong that nobody tells of, and looks at what is said and served.
+    /// Stops the log, injects a silent fault, and checks what is reported and served.
     mutating func rot() throws {
         disk.failPower(after: nil)
         var hit: String?
@@ -83,7 +83,7 @@ extension LogRun {
         }
         if case .damaged(let offset, _) = report.outcome {
             try checkServed()
-            // The logs that are good are used on.
+            // The healthy logs stay in use.
             try log.truncate(to: max(log.logStartOffset, min(offset, log.logEndOffset)))
             model.epoch = max(model.epoch, log.latestEpoch).next
             try append()
@@ -91,11 +91,11 @@ extension LogRun {
         }
         #expect(log.logEndOffset >= model.noted, "seed \(seed), \(hit ?? "misplaced")")
         #expect(log.logStartOffset <= model.latestStart, "seed \(seed), \(hit ?? "misplaced")")
-        // A write that went elsewhere may have been any file's.
+        // A misdirected write may have hit any file.
         if let hit, !hit.hasSuffix(".log") {
             #expect(log.logEndOffset >= model.durable, "seed \(seed), \(hit)")
         }
-        // A noted start above all that is left looks like a note that can't be true.
+        // A checkpointed log start above the remaining records looks like an invalid checkpoint.
         if let hit, !hit.hasSuffix("log-start-offset-checkpoint"),
             log.logEndOffset >= model.start
         {
@@ -105,8 +105,7 @@ extension LogRun {
         if !isServed { #expect(try log.verify() != nil, "seed \(seed), \(hit ?? "misplaced")") }
     }
 
-    /// What a reader that compares checksums takes for good is what was written; false if something is
-    /// not good, and shows it.
+    /// Checks that every batch with a valid checksum is what was written; returns false if corruption is detected.
     @discardableResult
     private func checkServed() throws -> Bool {
         var offset = log.logStartOffset
@@ -133,13 +132,13 @@ extension LogRun {
     }
 }
 
-/// S6, S8, D7, D8: failed calls and full disks lose nothing that was said to be durable.
+/// S6, S8, D7, D8: failed calls and full disks lose nothing that was reported as durable.
 @Test(arguments: logSeeds) func anyCallMayFail(seed: UInt64) throws {
     var run = try LogRun(seed: seed)
     try run.goThroughFaults(steps: 100)
 }
 
-/// S1, S4, D5, D6: what is not as it was written is found, and never passes for good.
+/// S1, S4, D5, D6: corruption is detected, and never served as valid.
 @Test(arguments: logSeeds) func bytesMayRot(seed: UInt64) throws {
     for part: UInt64 in 0..<4 {
         var run = try LogRun(seed: seed &* 4 &+ part)

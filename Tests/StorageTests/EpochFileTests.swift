@@ -3,8 +3,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// The file of the leader epochs is written where recovery could not do without it, and not with each new epoch: after
-/// the death of a broker thousands of logs get one at the same time.
+/// The epoch file is written only when recovery needs it, because a broker failure gives thousands of logs a new epoch.
 @Suite struct EpochFileTests {
     private let directory: TemporaryDirectory
     private let disk = FaultyDisk()
@@ -20,7 +19,7 @@ import Testing
         try log.flush()
     }
 
-    /// What a flush of what there is waits for.
+    /// The syncs that a flush performs now.
     private func flush() throws -> [String] {
         let before = disk.calls.count
         let ticket = log.prepareFlush()
@@ -82,7 +81,7 @@ import Testing
         #expect(text.hasPrefix("0\n3\n1 0\n4 3\n7 6\n"))
     }
 
-    /// A log that nobody opens tells its newest epoch, too: by that it is decided whether it may go.
+    /// An unopened log reports its newest epoch too, which decides whether it may be deleted.
     @Test func theNewestEpochOfALogThatIsNotOpenIsKnown() throws {
         try log.append(1, epoch: 4)
         _ = try flush()
@@ -97,7 +96,7 @@ import Testing
         log.forgetEmptyEpochs()
         #expect(log.latestEpoch == 1 && log.endOffset(for: 9) == (1, 3))
         #expect(disk.calls.count == before)
-        // What the leader has then may be of an epoch in between.
+        // The leader's records may then have an epoch in between.
         try log.append(1, epoch: 2)
         #expect(log.latestEpoch == 2)
     }

@@ -6,7 +6,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// D8, S8: without room a change fails as a whole, and succeeds once there is room.
+/// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
 @Test(arguments: ["write", "create", "note"])
 func anAppendThatStartsWithinABatchFailsWhole(what: String) throws {
     let directory = try TemporaryDirectory()
@@ -35,7 +35,7 @@ func anAppendThatStartsWithinABatchFailsWhole(what: String) throws {
         #expect(logs.health.failure == nil)
     }
     disk.fail(nil)
-    // There is room again, and what was noted of the log in between does not matter.
+    // There is space again, and any checkpoint taken in between does not matter.
     try logs.checkpoint(["t-0": try #require(follower.checkpoint(highWatermark: 13))])
     try follower.appendAsFollower(batch, leaderEpoch: 4)
     #expect(follower.logStartOffset == 13)
@@ -66,7 +66,7 @@ func anAppendThatStartsWithinABatchOutlivesAPowerFailureWholeOrNotAtAll(seed: UI
     var isDurable = false
     do {
         try follower.appendAsFollower(batch)
-        // Whatever is noted before the flush must not be more than there is.
+        // A checkpoint before the flush must not exceed what is durable.
         try logs.checkpoint(["t-0": try #require(follower.checkpoint(highWatermark: 13))])
         try follower.flush()
         isDurable = true
@@ -86,7 +86,7 @@ func anAppendThatStartsWithinABatchOutlivesAPowerFailureWholeOrNotAtAll(seed: UI
         #expect(!isDurable)
         #expect(log.logStartOffset == log.logEndOffset)
     }
-    // It goes on from there.
+    // The log accepts appends from there.
     try log.truncateFully(andStartAt: 13)
     try log.appendAsFollower(batch)
     #expect(try log.isWhole())
@@ -166,7 +166,7 @@ func aTruncationWhoseEpochsCannotBeWrittenForAnotherReasonEndsTheLog(what: Strin
     #expect(throws: error) { try log.append() }
 }
 
-/// S3, S8: of an append that found no room nothing comes back in a segment that is full since.
+/// S3, S8: nothing of an append that hit a full disk reappears in a since rolled segment.
 @Test(arguments: 0..<40 as Range<UInt64>)
 func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
     let disk = SimulatedDisk(seed: seed)
@@ -190,7 +190,7 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
     #expect(try again.verify() == nil, "seed \(seed)")
 }
 
-/// S8, D4: an index that was written for an append which found no room goes with that.
+/// S8, D4: an index written for an append that hit a full disk is rolled back with it.
 @Test func anIndexOfAFailedAppendIsNotTakenForThatOfALaterOne() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
@@ -217,7 +217,7 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
             call.path.hasSuffix(".log") && !call.path.hasSuffix("/00000000000000000000.log")
         return call.operation == "write" && isNext ? ENOSPC : nil
     }
-    // The third finds no room in the first segment, and the second segment none on the disk.
+    // The third does not fit in the first segment, and the second segment does not fit on the disk.
     #expect(throws: LogError.self) { try append([100, 300, 500]) }
     disk.fail(nil)
     // These appends have as many bytes as the failed one, but other batches.
@@ -226,13 +226,13 @@ func nothingOfAFailedAppendIsLeftBehindWhatIsDurable(seed: UInt64) throws {
     #expect(try open(isClean: true).isWhole(maxBytes: 1))
 }
 
-/// D6: what is bad above the cut goes with it, and what is bad below is told, and nothing is cut.
+/// D6: truncation removes corruption above its offset; corruption below is reported, and nothing is truncated.
 @Test func aLogIsCutAboveDamageOnlyIfAllBelowIsGood() throws {
     for (damaged, isCut) in [(16, true), (12, true), (11, false), (3, false)] {
         let disk = SimulatedDisk(seed: 1)
         let logs = try LogDirectory.open("/data", fileSystem: disk)
         var config = smallSegments(100_000)
-        // All that lies below the cut is looked at.
+        // Everything below the truncation offset is scanned.
         config.indexIntervalBytes = 1 << 20
         let (log, _) = try logs.openLog("t-0", config: config)
         var position = 0

@@ -31,7 +31,7 @@ private func openFiles(below path: String) throws -> Int {
             let log = try logs.createLog(
                 PartitionFolder(topic: "t", partition: Int32(partition)), topicID: .random(),
                 config: config)
-            // New files are syncing for room on another thread.
+            // Another thread is syncing new files for eviction.
             while handles.count > 128 { usleep(100) }
             return log
         }
@@ -55,7 +55,7 @@ private func openFiles(below path: String) throws -> Int {
         for log in all { #expect(try again.openLog(log.folder).0.isWhole()) }
     }
 
-    @Test("Is back in its bounds when the disk was slow, also if nothing more is opened")
+    @Test("Returns to its bound after a slow disk, even if nothing more is opened")
     func slowDisk() throws {
         let directory = try TemporaryDirectory()
         let disk = FaultyDisk()
@@ -74,7 +74,7 @@ private func openFiles(below path: String) throws -> Int {
         withExtendedLifetime(files) {}
     }
 
-    @Test("A file that another has taken the place of is not mixed up with it") func replaced()
+    @Test("A file is not confused with its replacement") func replaced()
         throws
     {
         let directory = try TemporaryDirectory()
@@ -123,7 +123,7 @@ private func openFiles(below path: String) throws -> Int {
         #expect(syncs() == 2)
     }
 
-    @Test("A file that was closed before anything synced it is opened for that") func syncing()
+    @Test("A file that was closed before its first sync is reopened for it") func syncing()
         throws
     {
         let directory = try TemporaryDirectory()
@@ -134,7 +134,7 @@ private func openFiles(below path: String) throws -> Int {
         let first = try system.open("\(directory.path)/a.log", .readWrite)
         let second = try system.open("\(directory.path)/b.log", .readWrite)
         let openings = { disk.calls.count { $0 == "open a.log" } }
-        // As nothing was changed, each takes the other's place.
+        // Both are unchanged, so each evicts the other.
         for _ in 0..<3 {
             _ = try first.size()
             _ = try second.size()
@@ -146,7 +146,7 @@ private func openFiles(below path: String) throws -> Int {
         #expect(disk.calls.contains("sync a.log"))
     }
 
-    @Test("Having no descriptor left for a moment does no harm") func noDescriptors() throws {
+    @Test("Briefly running out of descriptors is harmless") func noDescriptors() throws {
         let directory = try TemporaryDirectory()
         let disk = FaultyDisk()
         let handles = FileHandles(limit: 8)

@@ -23,7 +23,7 @@ import Testing
     #expect(log.prepareFlush().isEmpty)
 }
 
-/// S8: where there is no room to set aside, things go on without.
+/// S8: appends continue when space cannot be reserved.
 @Test func roomIsSetAsideForWhatIsNotSyncedOftenAndGivenBack() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
@@ -54,7 +54,7 @@ import Testing
     #expect(again.logEndOffset == 36)
 }
 
-/// S3, S4: zeros behind the last batch are no records, and their end is no damage.
+/// S3, S4: zeros after the last batch are neither records nor corruption.
 @Test func aLogThatIsSyncedOftenIsFilledWithZerosAhead() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
@@ -73,7 +73,7 @@ import Testing
         try log.flush()
         sizes.insert(try fileSize())
     }
-    // Most appends need no new size of the file.
+    // Most appends do not change the file size.
     #expect(sizes.count < 40)
     #expect(try fileSize() > log.byteCount)
     #expect(log.prepareFlush().isEmpty)
@@ -81,7 +81,7 @@ import Testing
     var reader = try SegmentFileReader("\(directory.path)/\(name)")
     while try reader.next() != nil {}
 
-    // As after a crash: the log goes on where its batches end.
+    // As after a crash, the log continues where its batches end.
     try log.close(clean: false)
     let report: RecoveryReport
     (log, report) = try open()
@@ -92,7 +92,7 @@ import Testing
     try log.flush()
     #expect(try log.isWhole())
 
-    // The file of a segment that another one follows ends with its last batch, durably with the next flush.
+    // A sealed segment's file ends with its last batch, durably after the next flush.
     let size = log.byteCount
     try log.roll()
     #expect(try fileSize() == size)
@@ -165,7 +165,7 @@ import Testing
     #expect(try logs.close(clean: true) == false)
 }
 
-/// D8, S8: without room a change fails as a whole, and succeeds once there is room.
+/// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
 @Test func aFullDiskFailsAppendsWholeAndWorkResumes() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
@@ -179,7 +179,7 @@ import Testing
             disk.fail { [failing] in
                 $0.operation == failing && $0.path.hasSuffix(".log") ? ENOSPC : nil
             }
-            // Many batches, so that some go to a segment that is not made yet.
+            // Many batches, so that some go to a segment that does not exist yet.
             var batches = makeBatch(2)
             for _ in 0..<12 { batches.writeImmutableBuffer(makeBatch(2)) }
             let headers = try RecordBatches.validateForAppend(batches, maxBatchBytes: 1_000)
@@ -266,7 +266,7 @@ func aSyncThatFailsOutsideAFlushIsFinalToo(during: String) throws {
     #expect(try logs.close(clean: true) == false)
 }
 
-/// D8, S8: without room a change fails as a whole, and succeeds once there is room.
+/// D8, S8: on a full disk a change fails atomically, and succeeds once there is space.
 @Test(arguments: [
     ".anew", "log-start-offset-checkpoint.tmp", "recovery-point-offset-checkpoint.tmp",
 ])
@@ -286,7 +286,7 @@ func aFullDiskThatKeepsALogFromStartingAnewDoesNotTakeItOffline(file: String) th
         #expect(try log.isWhole() && log.logStartOffset == 3 && log.logEndOffset == 30)
     }
     disk.fail(nil)
-    // The next note must not include the start that could not be noted.
+    // The next checkpoint must not include the log start offset that failed.
     try logs.checkpoint(["t-0": try #require(log.checkpoint(highWatermark: 25))])
     #expect(logs.checkpoint(of: "t-0").logStartOffset == 3)
     let copy = try directory.copy()

@@ -5,7 +5,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// A directory with some logs in it, one flusher, and a disk whose syncs can be held up.
+/// A directory with several logs, one flusher, and a disk whose syncs can be blocked.
 private struct Bench {
     let directory: TemporaryDirectory
     let disk = FaultyDisk(hasVolumes: true)
@@ -31,14 +31,14 @@ private struct Bench {
         }
     }
 
-    /// Flushes one log, so that it is known what that costs.
+    /// Flushes one log, so that the flusher has a latency measurement.
     func learn() throws {
         try submit([0])
         results.wait(for: 1)
         results.clear()
     }
 
-    /// Submits logs while both threads are held up, each in the sync of another one.
+    /// Submits logs while both threads are blocked in the syncs of other logs.
     func submitAtOnce(
         _ numbers: Range<Int>, then rule: (@Sendable (FaultyDisk.Call) -> Int32?)? = nil
     ) throws {
@@ -57,7 +57,7 @@ private struct Bench {
     }
 }
 
-/// What threads wait at until it is opened.
+/// A gate that blocks threads until it is opened.
 private final class Gate: Sendable {
     private let state = Mutex((waiting: 0, isOpen: false))
 
@@ -91,7 +91,7 @@ private final class Results: Sendable {
 @Test func manyLogsThatWaitAreSyncedTogether() throws {
     let bench = try Bench(12)
     try bench.learn()
-    // The epochs' files are as new as the logs: what takes a file's place is synced before.
+    // The epoch files are new too, and are synced before they are renamed.
     try bench.submitAtOnce(2..<12)
     bench.results.wait(for: 12)
     #expect(bench.results.failures == 0)
@@ -107,7 +107,7 @@ private final class Results: Sendable {
     bench.flusher.stop()
 }
 
-/// S6, D7: nobody can tell whose bytes are lost.
+/// S6, D7: a failed volume sync may have lost any log's data.
 @Test func aFailedSyncOfTheVolumeIsFinalForAll() throws {
     let bench = try Bench(12)
     try bench.learn()
@@ -194,7 +194,7 @@ private final class Results: Sendable {
     while disk.heldCount == 0 { usleep(200) }
     try submit(5, 1, size: 100)
     results.wait(for: 1)
-    // Of those with much to write only one has a thread.
+    // Only one large flush gets a thread.
     #expect(disk.heldCount == 1)
     #expect(results.count == 1)
     disk.release()
@@ -203,7 +203,7 @@ private final class Results: Sendable {
     flusher.stop()
 }
 
-/// S6: what could not be written out counts as lost, since no later sync may tell of it.
+/// S6: a failed writeback counts as data loss, because no later sync may report it.
 @Test func whatCannotBeWrittenOutTakesTheDirectoryOffline() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
@@ -216,7 +216,7 @@ private final class Results: Sendable {
     #expect(log.durableOffset == 0)
 }
 
-// MARK: What is cheaper
+// MARK: Choosing the faster sync
 
 @Test func allTogetherIsTriedAndKeptWhileItIsCheaper() {
     var costs = FlushCosts(threads: 2)
@@ -232,7 +232,7 @@ private final class Results: Sendable {
     costs.noteTogether(2, .milliseconds(2), at: later)
     #expect(!costs.prefersTogether(2, at: later + .milliseconds(100)))
     #expect(costs.prefersTogether(8, at: later + .milliseconds(100)))
-    // What others write in bulk would be waited for.
+    // A volume sync would wait for the bulk writes.
     #expect(!costs.prefersTogether(8, besideMuch: true, at: later + .milliseconds(100)))
 }
 
@@ -249,14 +249,14 @@ private final class Results: Sendable {
         now = now + .milliseconds(100)
     }
     #expect((10...30).contains(tries))
-    // Others write no more, so that a sync of all is quick again.
+    // The other writers have stopped, so a volume sync is fast again.
     now = now + .seconds(100)
     #expect(costs.prefersTogether(10, at: now))
     costs.noteTogether(10, .milliseconds(1), at: now)
     #expect(costs.prefersTogether(10, at: now + .milliseconds(100)))
 }
 
-/// One that had to wait for what others have written says nothing of the next.
+/// A volume sync that waited for other writers does not predict the next.
 @Test func aSlowSyncOfTheVolumeHoldsUpNoLaterOne() {
     var costs = FlushCosts(threads: 2)
     costs.noteAlone(.milliseconds(1))
@@ -266,7 +266,7 @@ private final class Results: Sendable {
     #expect(costs.limit(10) <= .milliseconds(50))
 }
 
-/// What an event loop asks of a log is answered while a thread waits for the sync of its folder.
+/// An event loop's calls to a log do not block while a thread syncs its folder.
 @Test func theOwnerOfALogDoesNotWaitForTheSyncOfItsFolder() throws {
     let bench = try Bench(1)
     let log = bench.all[0]

@@ -33,7 +33,7 @@ struct LogCopyTests {
         try directories.filter { try $0.partitionFolders().contains(Self.folder) }
     }
 
-    @Test("It has every record, and all that is noted of it, in the new place")
+    @Test("The moved log has every record and checkpoint")
     func moves() throws {
         let temporary = try TemporaryDirectory()
         let old = try open(temporary.path + "/a", on: .local)
@@ -74,7 +74,7 @@ struct LogCopyTests {
         #expect(try old.close(clean: true) && new.close(clean: true))
     }
 
-    @Test("What a truncation or retention changes while it is copied is not in the copy")
+    @Test("The copy reflects concurrent truncation and retention")
     func changesMeanwhile() throws {
         let temporary = try TemporaryDirectory()
         let old = try open(temporary.path + "/a", on: .local)
@@ -100,7 +100,7 @@ struct LogCopyTests {
     }
 
     @Test(
-        "A copy of which a file is gone, or is not what was written, does not take the log's place")
+        "A copy with a missing or altered file does not replace the log")
     func whatIsThereIsLookedAt() throws {
         for breaks in ["all", "one"] {
             let disk = SimulatedDisk(seed: 7)
@@ -126,7 +126,7 @@ struct LogCopyTests {
         }
     }
 
-    @Test("Damaged records are not moved")
+    @Test("Corrupt records are not moved")
     func checksums() throws {
         let temporary = try TemporaryDirectory()
         let old = try open(temporary.path + "/a", on: .local)
@@ -144,14 +144,14 @@ struct LogCopyTests {
     }
 
     @Test(
-        "If neither of two copies can be told to count less, the old one's directory is out of use")
+        "If a failed copy cannot be invalidated, the source directory goes offline")
     func orderThatCannotBeNoted() throws {
         let disk = SimulatedDisk(seed: 3)
         let (old, new) = (try open("/a", on: disk), try open("/b", on: disk))
         let log = try makeLog(in: old)
         let copy = try LogCopy(of: Self.folder, from: old, to: new)
         try copy.copy(try #require(log.copyPlan()))
-        // The copy has its name, and that is not synced; nor can anything be noted beside the old log.
+        // The copy is renamed but not synced, and the old log's metadata cannot be written either.
         let isRenamed = Mutex(false)
         disk.fail(
             DiskFault(
@@ -173,7 +173,7 @@ struct LogCopyTests {
     }
 
     @Test(
-        "P1, S7: after a power failure at any step one copy counts, and has all that was durable",
+        "P1, S7: after a power loss at any step, one copy wins and has all durable records",
         arguments: 1...4 as ClosedRange<UInt64>)
     func powerFailures(seed: UInt64) throws {
         var step = 0

@@ -15,7 +15,7 @@ import Testing
     try LogDirectory.open(directory.path).close(clean: false)
 }
 
-/// D11, S5: the mark of a clean stop is removed first, and holds for one start.
+/// D11, S5: the clean-shutdown marker is removed first, and is valid for one start.
 @Test func onlyAStopInOrderLeavesAMarkAndTheNextStartTakesItAway() throws {
     let directory = try TemporaryDirectory()
     let first = try LogDirectory.open(directory.path)
@@ -26,7 +26,7 @@ import Testing
 
     let second = try LogDirectory.open(directory.path)
     #expect(!second.wasCleanShutdown)
-    // A log was never looked at: the others may be trusted next time, that one not.
+    // One log was never opened: the next start may trust the others, but not that one.
     #expect(try second.close(clean: true))
 
     let third = try LogDirectory.open(directory.path)
@@ -46,7 +46,7 @@ import Testing
     #expect(try !LogDirectory.open(directory.path).wasCleanShutdown)
 }
 
-/// D11, S5: the mark of a clean stop is removed first, and holds for one start.
+/// D11, S5: the clean-shutdown marker is removed first, and is valid for one start.
 @Test func aLogThatNobodyOpensStaysUntrustedAndKeepsNoOtherFromBeingTrusted() throws {
     let directory = try TemporaryDirectory()
     let first = try LogDirectory.open(directory.path)
@@ -118,7 +118,7 @@ func theMetadataLogIsCheckedAfterACrashAlsoIfTheFirstStartFailed(seed: UInt64) t
     try log.append(4)
     // The process dies; what it wrote last is in memory only.
 
-    // The next start ends before it comes to the log, and stops in order.
+    // The next process shuts down cleanly before it opens the log.
     #expect(try LogDirectory.open("/data", fileSystem: disk).close(clean: true))
     for _ in 0..<2 {
         let next = try LogDirectory.open("/data", fileSystem: disk)
@@ -130,13 +130,13 @@ func theMetadataLogIsCheckedAfterACrashAlsoIfTheFirstStartFailed(seed: UInt64) t
     let (recovered, report) = try second.openLog(folder)
     #expect(report.outcome == .recovered(truncatedBytes: 0))
     #expect(recovered.durableOffset == 8)
-    // It said that all of it was durable.
+    // The log reported all its records as durable.
     disk.failPower(after: 0)
     #expect(throws: LogError.self) { try recovered.append() }
     disk.restart()
     let third = try LogDirectory.open("/data", fileSystem: disk)
     #expect(try third.openLog(folder).0.logEndOffset >= 8)
-    // Once it was closed in order, it is trusted.
+    // After a clean close, the log is trusted.
     let fourth = try LogDirectory.open("/data", fileSystem: disk)
     try fourth.closeLog(try fourth.openLog(folder).0)
     #expect(try fourth.close(clean: true))
@@ -178,7 +178,7 @@ func theMetadataLogIsCheckedAfterACrashAlsoIfTheFirstStartFailed(seed: UInt64) t
     #expect(try logs.partitionFolders() == [])
 }
 
-/// D8, C12: a deletion that a crash or a full disk cuts short stays a deletion.
+/// D8, C12: a deletion that a crash or a full disk interrupts is not undone.
 @Test(arguments: [1, 230, 249])
 func aDeletionThatIsCutShortIsFinishedByTheNextStart(nameLength: Int) throws {
     let directory = try TemporaryDirectory()
@@ -195,7 +195,7 @@ func aDeletionThatIsCutShortIsFinishedByTheNextStart(nameLength: Int) throws {
         try log.advanceLogStart(to: 2)
         if folder.partition == 1 { try log.delete() }
         guard folder.partition == 0 else { continue }
-        // The power fails between the two: nothing is noted after the folder was renamed.
+        // The power fails after the folder is renamed and before the checkpoints are written.
         disk.fail { $0.path.contains("checkpoint") ? EIO : nil }
         #expect(throws: LogError.self) { try first.deleteLog(log) }
         disk.fail(nil)
@@ -228,7 +228,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     disk.fail { $0.operation == "create" ? ENOSPC : nil }
     let leftover =
         isOpen ? try logs.deleteLog(log) : try logs.deleteLog(inFolder: folder.name)
-    // There is no room even after that, so the folder remains to say that the log was deleted.
+    // The disk is still full, so the folder remains to show that the log was deleted.
     #expect(throws: LogError.self) { try logs.removeDeleted(leftover) }
     #expect(try LocalFileSystem().contents(of: "\(directory.path)/\(leftover)") == [])
     let crashed = try directory.copy()
@@ -298,7 +298,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     #expect(new.logEndOffset == 0)
 }
 
-/// D8: what there was no room to note is noted later.
+/// D8: a checkpoint that hit a full disk is written later.
 @Test func aTruncationThatCannotBeNotedDoesNotHappen() throws {
     let directory = try TemporaryDirectory()
     let disk = FaultyDisk()
@@ -308,11 +308,11 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     try log.flush()
     try logs.checkpoint(["t-0": try #require(log.checkpoint(highWatermark: 10))])
     disk.fail { $0.path.contains("checkpoint") && $0.operation == "write" ? ENOSPC : nil }
-    // A second try must not think that the first has done it.
+    // A retry must not assume that the first attempt succeeded.
     for _ in 0..<2 { #expect(throws: LogError.self) { try log.truncate(to: 4) } }
     #expect(log.logEndOffset == 10)
     disk.fail(nil)
-    // Nor does it keep the log from being noted.
+    // Nor does the failure block later checkpoints of the log.
     try logs.checkpoint(["t-0": try #require(log.checkpoint(highWatermark: 10))])
     #expect(logs.checkpoint(of: "t-0").recoveryPoint == 10)
     try log.truncate(to: 4)
@@ -348,8 +348,8 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
             }
             let logs = try LogDirectory.open(copy.path)
             let (log, report) = try logs.openLog("t-0", config: smallSegments())
-            // Too high a recovery point or high watermark looks like lost records, and is reported;
-            // all else changes nothing.
+            // A recovery point or high watermark that is too high is reported as lost records; nothing else has any
+            // effect.
             let isTooHigh = lie == "0\n1\nt-0 100000\n" && !name.hasPrefix("log-start")
             #expect(report.isDamaged == isTooHigh, "\(name): \(lie ?? "none")")
             #expect(log.logEndOffset == 60)
@@ -371,7 +371,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     try LocalFileSystem().makeDirectory("\(directory.path)/__cluster_metadata-0")
     #expect(try logs.partitionFolders() == [PartitionFolder(topic: "a.b-c", partition: 12)])
     #expect(try logs.identity(of: "a.b-c-12")?.topicID == id)
-    // It is noted, should the file become nonsense.
+    // The topic id is checkpointed, in case the file becomes corrupt.
     #expect(try logs.identity(of: "a.b-c-12")?.isFromFile == true)
     try directory.write(Array("nonsense".utf8), to: "a.b-c-12/partition.metadata")
     #expect(try logs.identity(of: "a.b-c-12")?.topicID == id)
@@ -398,7 +398,7 @@ func onAFullDiskADeletedLogStillGivesItsSpaceBack(isOpen: Bool) throws {
     try logs.closeLog(log)
     #expect(!logs.isEmpty("t-0"))
     try directory.remove("t-0/partition.metadata")
-    // As after a crash before anything was noted.
+    // As after a crash before the first checkpoint.
     try logs.close(clean: false)
     let next = try LogDirectory.open(directory.path)
     #expect(try next.identity(of: "t-0") == nil)

@@ -3,7 +3,7 @@ import Records
 import Storage
 import Testing
 
-@Suite("An offline look at logs")
+@Suite("Offline log inspection")
 struct LogInspectionTests {
     private let temporary: TemporaryDirectory
 
@@ -84,7 +84,7 @@ struct LogInspectionTests {
         #expect(try findings() == [])
     }
 
-    @Test("Finds indexes and epochs that are damaged or not of this log")
+    @Test("Finds indexes and epoch files that are corrupt or from another log")
     func besideTheBatches() throws {
         let name = "t-0/\(try segments[0].dropLast(4))"
         for suffix in [".index", ".timeindex"] {

@@ -189,7 +189,7 @@ import Testing
     #expect(log.epoch(at: 9) == 2)
     #expect(log.epoch(at: 10) == 4)
 
-    // An empty epoch outlives a clean stop, and goes with a truncation to where it starts.
+    // An empty epoch survives a clean shutdown, and is dropped by a truncation to its start.
     try log.close(clean: true)
     let (again, _) = try Log.open(
         at: directory.path, config: smallSegments(), afterCleanShutdown: true)
@@ -253,7 +253,7 @@ import Testing
     let directory = try TemporaryDirectory()
     let (log, _) = try Log.open(
         at: directory.path, config: smallSegments(), afterCleanShutdown: false)
-    // Times that rise on the whole, with steps back.
+    // Timestamps that mostly increase, with steps back.
     var times: [Int64] = []
     var generator = SeededGenerator(seed: 9)
     for round in 0..<60 {
@@ -326,7 +326,7 @@ import Testing
     #expect(follower.logStartOffset == 13)
     #expect(try follower.isWhole())
     #expect(throws: LogError.self) { try follower.read(from: 12, below: .max, maxBytes: 1) }
-    // Cut back to within that batch, it starts over where it did.
+    // Truncated to within that batch, the log restarts at the same offset.
     try follower.truncate(to: 14)
     #expect(follower.logStartOffset == 13)
     #expect(follower.logEndOffset == 13)

@@ -6,7 +6,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// A log directory in which logs come and go, killed and cut off from power at random.
+/// A log directory in which logs are created and deleted, with random kills and power losses.
 private struct Run {
     let seed: UInt64
     let disk: SimulatedDisk
@@ -35,7 +35,7 @@ private struct Run {
         for number in partitions.indices { assign(number) }
     }
 
-    /// A topic of this name, that was never there before.
+    /// Creates a new topic with this name.
     mutating func assign(_ number: Int) {
         counter += 1
         partitions[number].topicID = TopicID(high: 1, low: UInt64(counter))
@@ -43,7 +43,7 @@ private struct Run {
         partitions[number].values = [:]
     }
 
-    /// Opens or makes the log, as a broker does.
+    /// Opens or creates the log, as a broker does.
     mutating func open(_ number: Int) throws {
         let partition = partitions[number]
         let folder = partition.folder
@@ -59,13 +59,13 @@ private struct Run {
             case nil:
                 #expect(!directory.hasRecords(folder.name), "seed \(seed): \(folder)")
             case .some:
-                // This process never heard that the topic was deleted.
+                // This process never learned that the topic was deleted.
                 break
             }
             _ = try directory.deleteLog(inFolder: folder.name)
         }
         #expect(directory.checkpoint(of: folder.name).highWatermark == 0, "seed \(seed)")
-        // Now and then there is no room for all of it, and what there is is found later.
+        // Sometimes the disk is full, and the partial result is found later.
         if Int.random(in: 0..<4, using: &generator) == 0 {
             disk.fail(.full(after: Int.random(in: 0..<8, using: &generator)))
         }
@@ -131,13 +131,13 @@ private struct Run {
             try directory.closeLog(log)
             partitions[number].durable = log.logEndOffset
         case 18:
-            // Killed: nothing is lost, nor durable.
+            // Killed: unsynced data is neither lost nor durable.
             for number in partitions.indices {
                 partitions[number].log = nil
             }
             try restart()
         case 19, 20:
-            // Stopped in order.
+            // A clean shutdown.
             for number in partitions.indices {
                 guard let log = partitions[number].log else { continue }
                 try directory.closeLog(log)
@@ -175,7 +175,7 @@ private struct Run {
             }
         }
         disk.failPower(after: nil)
-        // By now there is room for what found none at the first try.
+        // By now there is space for what failed at the first attempt.
         for number in partitions.indices {
             for _ in 0..<100 where partitions[number].log == nil { try open(number) }
             #expect(partitions[number].log != nil, "seed \(seed)")
@@ -184,14 +184,14 @@ private struct Run {
 }
 
 @Suite("New logs") struct NewLogTests {
-    /// C12: a topic that is made again inherits nothing; S4, S7, D3: no record is missing that was durable.
-    @Test("What was flushed is there, and nothing of a deleted topic's", arguments: 0..<60)
+    /// C12: a recreated topic inherits nothing; S4, S7, D3: no durable record is missing.
+    @Test("Flushed records survive, and a deleted topic's do not", arguments: 0..<60)
     func powerMayFail(seed: UInt64) throws {
         var run = try Run(seed: seed)
         try run.go(steps: 150)
     }
 
-    /// C12: a topic that is made again inherits no records.
+    /// C12: a recreated topic inherits no records.
     @Test("The first flush after a clean stop makes the folder durable", arguments: 0..<20)
     func afterACleanStop(seed: UInt64) throws {
         let disk = SimulatedDisk(seed: seed)
@@ -208,7 +208,7 @@ private struct Run {
         try deleted.flush()
         let checkpoint = try #require(deleted.checkpoint(highWatermark: 3))
         try second.checkpoint(["t-1": checkpoint])
-        // No room to forget the old one: the folder of the new one is there by then.
+        // A full disk keeps the old checkpoints, and the new log's folder already exists.
         disk.fail(
             DiskFault(code: ENOSPC, count: .max) { _, path in path.hasSuffix(".tmp") })
         _ = try second.deleteLog(deleted)
@@ -230,7 +230,7 @@ private struct Run {
         }
     }
 
-    @Test("Making one waits for no disk") func makingOneSyncsNothing() throws {
+    @Test("Creating one needs no sync") func makingOneSyncsNothing() throws {
         let directory = try TemporaryDirectory()
         let disk = FaultyDisk()
         let logs = try LogDirectory.open(directory.path, fileSystem: disk)
@@ -249,7 +249,7 @@ private struct Run {
             ])
     }
 
-    @Test("Making one looks at nothing, and closing it waits for nothing")
+    @Test("Creating one reads nothing, and closing it needs no sync")
     func onesWithoutRecordsAreCheap() throws {
         let directory = try TemporaryDirectory()
         let disk = FaultyDisk()
@@ -267,7 +267,7 @@ private struct Run {
         #expect(try logs.close(clean: true))
     }
 
-    /// S7: the folder was never made durable, and the mark of a clean stop says nothing else.
+    /// S7: the folder was never made durable, and the clean-shutdown marker does not imply otherwise.
     @Test("One that was closed without records becomes durable with the first", arguments: 0..<20)
     func recordsAfterAStopWithout(seed: UInt64) throws {
         let disk = SimulatedDisk(seed: seed)
@@ -291,7 +291,7 @@ private struct Run {
         #expect(try third.openLog("t-0").0.logEndOffset == 3)
     }
 
-    @Test("One without a readable topic id is given up, unless it was ever flushed")
+    @Test("One without a readable topic id is discarded, unless it was ever flushed")
     func onesWithoutAnID() throws {
         let directory = try TemporaryDirectory()
         let logs = try LogDirectory.open(directory.path)
@@ -302,7 +302,7 @@ private struct Run {
             if isFlushed { try log.flush() }
             try directory.write([], to: "\(folder.name)/partition.metadata")
         }
-        // A crash comes before the ids are noted elsewhere.
+        // The crash precedes the checkpoint of the topic ids.
         try logs.close(clean: false)
         let next = try LogDirectory.open(directory.path)
         for (folder, isFlushed) in [("t-0", false), ("t-1", true)] {

@@ -37,7 +37,7 @@ private func offset(_ map: OffsetMap, _ key: String) -> Offset? {
     #expect(count >= 1)
     #expect(memory < 480 || count * OffsetMap.entrySize <= memory * 9 / 10)
     #expect(memory < 480 || count * OffsetMap.entrySize > memory * 8 / 10)
-    // Those that are in it still move on.
+    // Existing keys can still be updated.
     #expect(put(map, "key 0", 77))
     #expect(offset(map, "key 0") == 77)
     #expect(!put(map, "new", 78))

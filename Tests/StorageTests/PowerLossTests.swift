@@ -7,20 +7,20 @@ import Storage
 import TestSupport
 import Testing
 
-/// What a log must hold, by a simple account of the same calls.
+/// A simple model of what a log must hold.
 struct LogModel {
     struct Entry: Equatable {
         var value: String
         var epoch: LeaderEpoch
     }
 
-    /// What was last appended at each offset, and not truncated for sure.
+    /// The last record appended at each offset and not certainly truncated.
     var entries: [Offset: Entry] = [:]
-    /// What has been there before, and may come back where it was not durable.
+    /// Earlier records, which may reappear if their removal was not durable.
     var attempts: [Offset: [Entry]] = [:]
     /// The log must reach at least this far.
     var durable: Offset = 0
-    /// What was noted of it, so that it has to be there or to be reported, whatever else fails.
+    /// The checkpointed offset, which recovery must reach or report, whatever else fails.
     var noted: Offset = 0
     /// Nothing below may be readable any more.
     var start: Offset = 0
@@ -30,7 +30,7 @@ struct LogModel {
     var counter = 0
 }
 
-/// One log, driven at random through power failures.
+/// Drives one log through random operations and power losses.
 struct LogRun {
     let seed: UInt64
     let disk: SimulatedDisk
@@ -39,9 +39,9 @@ struct LogRun {
     var directory: LogDirectory
     var log: Log
     var config: LogConfig
-    /// Where the log is about to start anew when the power fails.
+    /// The offset of a full truncation in progress.
     var newStart: Offset?
-    /// Whether an orderly restart is under way.
+    /// Whether a clean restart is in progress.
     var isRestarting = false
 
     init(seed: UInt64) throws {
@@ -69,7 +69,7 @@ struct LogRun {
                 let value = "value \(model.counter)"
                 builder.append(
                     key: nil, value: ByteBuffer(string: value), timestamp: Int64(model.counter))
-                // Also if the append fails, since some of it may be there after a crash.
+                // Even if the append fails, since part of it may survive a crash.
                 if let other = model.entries[offset] {
                     model.attempts[offset, default: []].append(other)
                 }
@@ -117,7 +117,7 @@ struct LogRun {
         #expect(log.logEndOffset <= Offset(target) && log.logEndOffset > Offset(target - 3))
         model.entries = model.entries.filter { $0.key < log.logEndOffset }
         model.attempts = model.attempts.filter { $0.key < log.logEndOffset }
-        // Otherwise a new start that is on its way still holds.
+        // Otherwise a pending log start offset is still valid.
         if isCut { model.latestStart = log.logStartOffset }
     }
 
@@ -221,7 +221,7 @@ struct LogRun {
             do {
                 try open()
                 disk.failPower(after: nil)
-                // It may have failed in something that does not matter.
+                // The failure may have hit a non-essential call.
                 guard disk.isDown else { break }
             } catch {
                 try #require(disk.isDown, "seed \(seed): \(error)")
@@ -238,7 +238,7 @@ struct LogRun {
         self.log = log
     }
 
-    /// What is there is all that must be, and goes on from here.
+    /// Checks the recovered log against the model, and continues from its state.
     mutating func checkRecovered() throws {
         isRestarting = false
         // Old or new.
@@ -300,7 +300,7 @@ extension LogRun {
             }
             if disk.isDown { try recover() }
         }
-        // Looking at it may write an index.
+        // Reading the log may write an index.
         disk.failPower(after: nil)
         try check(log, exactly: log.logEndOffset)
     }
@@ -316,7 +316,7 @@ let logSeeds = Seeds.chosen(usually: 20)
     try run.go(steps: 120)
 }
 
-/// Whatever a seed has found can be looked at again.
+/// Replays a single seed.
 @Test(arguments: 0..<8 as Range<UInt64>) func aRunFollowsFromItsSeedAlone(seed: UInt64) throws {
     let histories = try (0..<3).map { _ in
         var run = try LogRun(seed: seed)

@@ -5,7 +5,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// Producer state beside a log: kept, written, found again.
+/// Maintaining, persisting and recovering a log's producer state.
 @Suite struct ProducerLogTests {
     private func open(
         _ directory: String, _ fileSystem: any FileSystem = .local
@@ -41,7 +41,7 @@ import Testing
         #expect(known == replayed)
         #expect(try log.abortedTransactions(from: 0, below: .max) == aborted)
         #expect(aborted.map(\.firstOffset) == [20])
-        // The answers are the same as ever.
+        // The results are unchanged.
         #expect(try log.send(producerBatch(1, sequence: 6, count: 2)) == 15)
         #expect(try log.send(producerBatch(1, sequence: 14, count: 2)) == 37)
         #expect(log.lastStableOffset(highWatermark: .max) == 42)
@@ -148,7 +148,7 @@ import Testing
             for name in files { try damage(name, number, in: copy) }
             try checkKnown(try open(copy.path).1)
         }
-        // Of an end that the log never had, and of a later one that it may get to.
+        // Snapshots at an offset that the log never ended at, and at a later one that it may reach.
         let copy = try directory.copy()
         try copy.write(foreign, to: "t-0/00000000000000000043.snapshot")
         try copy.write(foreign, to: "t-0/00000000000000000090.snapshot")
@@ -157,8 +157,7 @@ import Testing
         #expect(try !names(copy, ".snapshot").contains("00000000000000000090.snapshot"))
     }
 
-    /// After a truncation the state of producers comes from a snapshot at or below the cut, and later
-    /// snapshots are gone.
+    /// After a truncation, producer state comes from a snapshot at or below the new end, and later snapshots are gone.
     @Test func truncationGoesBackAndForgetsLaterSnapshots() throws {
         let directory = try TemporaryDirectory()
         let (_, log, _) = try open(directory.path)
@@ -239,7 +238,7 @@ import Testing
         try check(try open(directory.path).1, "after a clean stop")
     }
 
-    /// Damage in these files costs time, and nothing else.
+    /// Corruption in these files costs only time.
     @Test func badTransactionIndexesAreMadeAgainFromTheBatches() throws {
         let directory = try TemporaryDirectory()
         let (_, log, _) = try open(directory.path)
@@ -272,7 +271,7 @@ import Testing
         #expect(try whole.abortedTransactions(from: 0, below: 400) == all)
     }
 
-    /// A disk without room for these files costs time at the next start, and nothing else.
+    /// A full disk that prevents writing these files costs only time at the next start.
     @Test func appendsGoOnWithoutRoomForSnapshots() throws {
         let directory = try TemporaryDirectory()
         let files = FaultyDisk()

@@ -5,11 +5,10 @@ import Storage
 import TestSupport
 import Testing
 
-/// Producers that repeat, overtake and interrupt themselves, on a log that loses power at any time.
+/// Producers that retry, reorder and interrupt their batches, on a log that loses power at any time.
 ///
-/// What the log says is read back from its batches each time, and everything is measured by that: no
-/// batch is in it twice, none is missing before another, and what is known of producers, at any time and
-/// after every start, is what the batches say.
+/// The log's batches are the reference: none is duplicated, none is missing before another, and producer state always
+/// matches them, also after every start.
 private struct ProducerRun {
     /// One batch in the log.
     struct Entry {
@@ -24,7 +23,7 @@ private struct ProducerRun {
     var log: Log
     var config = LogConfig()
     var leaderEpoch: LeaderEpoch = 0
-    /// What may be lost is above.
+    /// Only records above may be lost.
     var durable: Offset = 0
 
     init(seed: UInt64) throws {
@@ -75,7 +74,7 @@ private struct ProducerRun {
         let end = log.logEndOffset
         switch random(0...9) {
         case 0 where !sent.isEmpty || epoch > 0:
-            // Something was left out, or an older epoch comes late. An unknown producer may start anywhere.
+            // A sequence gap, or a late older epoch. An unknown producer may start anywhere.
             #expect(throws: LogError.self, "seed \(seed)") {
                 try log.send(
                     producerBatch(id, epoch, sequence: next + 2, transactional: isTransactional))
@@ -103,7 +102,7 @@ private struct ProducerRun {
             )
         default:
             var batches = ByteBuffer()
-            // The last one again, in front of what is new.
+            // Resend the last batch ahead of the new ones.
             if let last = sent.last, random(0...3) == 0 {
                 batches.writeImmutableBuffer(
                     producerBatch(
@@ -156,7 +155,7 @@ private struct ProducerRun {
         try check()
     }
 
-    /// Some of what may be missing is (E3).
+    /// Removes some of the files that may be missing (E3).
     private mutating func loseFiles() throws {
         guard random(0...2) == 0 else { return }
         for name in try disk.contents(of: "/data/t-0")
@@ -225,7 +224,7 @@ private struct ProducerRun {
             if random(0...14) == 0 { disk.failPower(after: random(0...11)) }
             do {
                 try step()
-                // Looking at it may write an index.
+                // Reading the log may write an index.
                 if !disk.isDown { try check() }
             } catch {
                 try #require(disk.isDown, "seed \(seed): \(error)")
@@ -235,8 +234,8 @@ private struct ProducerRun {
     }
 }
 
-/// E1, E2, E3: each batch is there once, whatever power failures and lost answers do; S1, S3: the log is
-/// the truth, and ends with its last whole batch.
+/// E1, E2, E3: each batch is in the log once, despite power losses and lost responses; S1, S3: the log is the truth,
+/// and ends with its last whole batch.
 @Test(arguments: logSeeds) func producersAreKnownAfterAnyPowerFailure(seed: UInt64) throws {
     var run = try ProducerRun(seed: seed)
     try run.go(steps: 120)

@@ -29,7 +29,7 @@ import Testing
         #expect(ProducerSnapshot(decoding: empty.encoded) == empty)
     }
 
-    /// Kafka's reader takes version, checksum and entries, and looks no further.
+    /// Kafka's reader takes the version, checksum and entries, and ignores the rest.
     @Test func theBeginningIsAsKafkaHasIt() throws {
         var buffer = ByteBuffer(bytes: try sample().encoded)
         let version = buffer.readInteger(as: Int16.self)
@@ -70,7 +70,7 @@ import Testing
         #expect(read.states.lastStableOffset(highWatermark: 100) == 18)
     }
 
-    /// D15: also with a checksum that is right, so that more than that is tried.
+    /// D15: also with a valid checksum, so that the decoder behind it is exercised.
     @Test func mutatedFilesAreRefusedOrRead() throws {
         let bytes = try sample().encoded
         for count in bytes.indices {

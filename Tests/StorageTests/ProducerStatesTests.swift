@@ -5,7 +5,7 @@ import Storage
 import Testing
 
 @Suite struct ProducerStatesTests {
-    /// Batches of one producer, as `epoch:first+count`, and what becomes of each.
+    /// Batches of one producer, as `epoch:first+count`, and the result for each.
     private static let table = """
         # In order, each once.
         0:0+1 -> 0
@@ -59,7 +59,7 @@ import Testing
         #expect(log.states.contradictions == 0)
     }
 
-    /// E4: sequences go on with 0 after 2^31 - 1.
+    /// E4: sequences wrap to 0 after 2^31 - 1.
     @Test func sequencesGoOnWithZeroAfterTheLargest() throws {
         var log = HeaderLog()
         let largest = Int32.max
@@ -114,7 +114,7 @@ import Testing
         }
         #expect(try log.send(producerBatch(4, 9, sequence: 0, count: 3)) == 0)
         #expect(try log.send(producerBatch(4, 9, sequence: 3)) == 3)
-        // Others don't matter to it, nor do batches of nobody.
+        // Other producers, and batches without one, do not affect it.
         #expect(try log.send(producerBatch(5, sequence: 0)) == 4)
         let admission = try log.states.admit(
             RecordBatches.headers(of: makeBatch(3)), logEnd: log.end)
@@ -155,7 +155,7 @@ import Testing
         #expect(log.states.lastStableOffset(highWatermark: 1) == 1)
         #expect(log.states.lastStableOffset(highWatermark: 4) == 1)
         try log.send(.commit, 2, 1)
-        // Decided, but not for sure while the marker may be lost.
+        // Decided, but not stable while the marker may be lost.
         #expect(log.states.lastStableOffset(highWatermark: 4) == 1)
         #expect(log.states.lastStableOffset(highWatermark: 5) == 2)
         log.states.forgetEndedTransactions(highWatermark: 4)
@@ -191,7 +191,7 @@ import Testing
         #expect(throws: ProducerError.coordinatorFenced(producerID: 1, 6, current: 7)) {
             try log.send(.abort, 1, 6, coordinator: 6)
         }
-        // E12: what comes after the end of its transaction.
+        // E12: a batch that arrives after its transaction has ended.
         #expect(throws: ProducerError.staleEpoch(producerID: 1, 4, current: 5)) {
             try log.send(producerBatch(1, 4, sequence: 2, transactional: true))
         }
@@ -202,7 +202,7 @@ import Testing
         #expect(throws: ProducerError.staleEpoch(producerID: 1, 5, current: 5)) {
             try log.send(.commit, 1, 5, coordinator: 7)
         }
-        // A producer that has sent nothing is kept out too.
+        // A producer that has sent nothing is fenced too.
         #expect(try log.send(.abort, 9, 3) == .append)
         #expect(throws: ProducerError.staleEpoch(producerID: 9, 2, current: 3)) {
             try log.send(producerBatch(9, 2, sequence: 0, transactional: true))
@@ -233,7 +233,7 @@ import Testing
         #expect(log.aborted.count == 1)
     }
 
-    /// A batch that compaction has emptied still tells its producer's last sequence.
+    /// A batch that compaction has emptied still has its producer's last sequence.
     @Test func emptiedBatchesCount() throws {
         var log = HeaderLog()
         var header = try RecordBatches.headers(of: producerBatch(1, sequence: 6, count: 4))[0]

@@ -4,7 +4,7 @@ import Records
 import Storage
 import Testing
 
-/// A batch of an idempotent producer, whose records tell their sequence.
+/// A batch of an idempotent producer, whose records contain their sequence.
 func producerBatch(
     _ id: Int64, _ epoch: Int16 = 0, sequence: Int32, count: Int = 1, transactional: Bool = false,
     timestamp: Int64 = 1_000
@@ -21,13 +21,13 @@ func producerBatch(
     return builder.finish()
 }
 
-/// A log of nothing but headers, and what follows from it.
+/// A log of headers only, with its producer state.
 struct HeaderLog {
     var states = ProducerStates()
     var end: Offset = 0
     var aborted: [AbortedTransaction] = []
 
-    /// Does with a batch what a leader does; returns the offset that its sender hears of.
+    /// Handles a batch as a leader does, and returns the offset in the response.
     @discardableResult
     mutating func send(_ batch: ByteBuffer) throws -> Offset {
         let headers = try RecordBatches.headers(of: batch)
@@ -40,7 +40,7 @@ struct HeaderLog {
         return try #require(first)
     }
 
-    /// Does with a batch what a follower does.
+    /// Handles a batch as a follower does.
     mutating func append(_ header: RecordBatchHeader, marker: TransactionMarker? = nil) {
         var header = header
         header.baseOffset = end
@@ -62,7 +62,7 @@ struct HeaderLog {
 }
 
 extension Log {
-    /// Does with a batch what a leader does; returns the offset that its sender hears of.
+    /// Handles a batch as a leader does, and returns the offset in the response.
     @discardableResult
     func send(_ batch: ByteBuffer, epoch: LeaderEpoch = 0) throws -> Offset {
         let headers = try RecordBatches.validateForAppend(batch, maxBatchBytes: 1 << 30)
@@ -89,7 +89,7 @@ extension Log {
             producerEpoch: producerEpoch, timestamp: 2_000, leaderEpoch: epoch)
     }
 
-    /// What replaying every batch gives.
+    /// The state from replaying every batch.
     func replayed() throws -> (states: ProducerStates, aborted: [AbortedTransaction]) {
         var states = ProducerStates()
         var aborted: [AbortedTransaction] = []

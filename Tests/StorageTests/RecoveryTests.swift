@@ -36,7 +36,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
     let whole = try directory.bytes(name)
     let last = makeBatch(2, size: 5, from: 8).readableBytes
     for cut in (whole.count - last)..<whole.count {
-        // Cut off, or with the rest of the file's size there but its bytes never written.
+        // Either truncated, or at full size with the remaining bytes unwritten.
         for filler in [0, last] {
             let crashed = try TemporaryDirectory()
             let torn = Array(whole[..<cut]) + [UInt8](repeating: 0, count: filler)
@@ -46,7 +46,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
             let (log, report) = try reopen(
                 crashed, checkpoint: LogCheckpoint(recoveryPoint: 8, highWatermark: 6))
             #expect(log.logEndOffset == 8, "cut at \(cut)")
-            // Zeros are what a log that is written may end in.
+            // An active segment may end in zeros.
             let rest = torn[(whole.count - last)...]
             #expect(
                 report.outcome
@@ -65,7 +65,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
     for _ in 0..<30 { try log.append(3, epoch: 1) }
     try log.close(clean: true)
     let files = try logFiles(directory)
-    // In the middle of the third segment: what follows is given up, but nothing before.
+    // In the middle of the third segment: what follows is dropped, but nothing before.
     try flip(directory, files[2], at: 300)
     let (again, report) = try reopen(directory)
     #expect(report.outcome != .recovered(truncatedBytes: 0))
@@ -77,7 +77,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
     #expect(try again.isWhole())
 }
 
-/// D6, S4: damage below what was durable is reported, and never cut off.
+/// D6, S4: corruption below the recovery point is reported, and never truncated.
 @Test func damageBelowWhatIsKnownIsReportedAndNothingIsCut() throws {
     for checkpoint in [
         LogCheckpoint(recoveryPoint: 90, highWatermark: 0),
@@ -107,10 +107,10 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
         try again.close(clean: true)
         #expect(try files.map { try directory.bytes($0) } == before)
 
-        // A clean stop in between does not make it sound.
+        // A clean shutdown in between does not clear the corruption.
         let (third, secondReport) = try reopen(directory, checkpoint: checkpoint, clean: true)
         #expect(secondReport.isDamaged)
-        // Its owner gives up what follows, and goes on.
+        // The owner truncates the rest, and continues.
         try third.truncate(to: base)
         try third.append(3, epoch: 2)
         #expect(try third.isWhole())
@@ -121,7 +121,7 @@ private func logFiles(_ directory: TemporaryDirectory) throws -> [String] {
     }
 }
 
-/// D6: what a running process found is no torn tail, though nothing was noted as durable up to there.
+/// D6: corruption found by a running process is no torn tail, even above the recovery point.
 @Test(arguments: [true, false])
 func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     let directory = try TemporaryDirectory()
@@ -145,7 +145,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     }
 }
 
-/// D6: what the disk does not give back is bad from there on, and opening the log goes on.
+/// D6: the log opens, and ends at the first unreadable batch.
 @Test func aSegmentThatCannotBeReadIsDamage() throws {
     let disk = SimulatedDisk(seed: 5)
     var directory = try LogDirectory.open("/d", fileSystem: disk)
@@ -228,7 +228,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     try log.append()
 }
 
-/// D4: damaged indexes are made again, and reads do not change.
+/// D4: corrupt indexes are rebuilt, and reads do not change.
 @Test(arguments: ["index", "timeindex", "both"]) func indexesMayVanishOrLie(which: String) throws {
     let original = try TemporaryDirectory()
     let (log, _) = try reopen(original)
@@ -292,7 +292,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     }
 }
 
-/// D4, S11: a damaged epoch file is made again from the batches.
+/// D4, S11: a corrupt epoch file is rebuilt from the batches.
 @Test func theEpochFileMayVanishOrLie() throws {
     let original = try TemporaryDirectory()
     let (log, _) = try reopen(original)
@@ -407,7 +407,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
             DiskFault(
                 code: EIO, after: failing, count: count,
                 concerns: { operation, path in operation == "read" && path.hasSuffix(".log") }))
-        // It may refuse to open, or be damaged if asking again did not help, but not pass for another log than it was.
+        // It may fail to open, or be corrupt if the retry failed too, but its contents must not differ.
         if let (first, report) = try? open() {
             let isAsItWas = first.logEndOffset == 16 && first.epochs == log.epochs
             #expect(report.isDamaged ? count > 1 : isAsItWas, "read \(failing)")
@@ -463,7 +463,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
     }
 }
 
-/// S4, D10: damage below the log start brings nothing back that was deleted.
+/// S4, D10: corruption below the log start restores no deleted records.
 @Test func damageBelowTheLogStartBringsNothingBackThatWasDeleted() throws {
     let directory = try TemporaryDirectory()
     let logs = try LogDirectory.open(directory.path)
@@ -485,7 +485,7 @@ func knownDamageAboveWhatIsNotedIsNotCutOff(isGap: Bool) throws {
         #expect(logs.checkpoint(of: "t-0").logStartOffset == 20)
         try logs.close(clean: false)
     }
-    // Once what is left is cut off it goes on there, or wherever the leader says.
+    // Once the rest is truncated, the log continues there, or wherever the leader says.
     let again = try LogDirectory.open(directory.path)
     let (damaged, _) = try again.openLog("t-0")
     try damaged.truncate(to: damaged.logEndOffset)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Storage
 
-@Suite("What is decided about damaged logs and about copies") struct RecoveryVerdictTests {
+@Suite("Decisions about corrupt logs and duplicate copies") struct RecoveryVerdictTests {
     private func verdict(
         _ cause: RecoveredEnd.Cause, at end: Offset, wasFoundDamaged: Bool = false
     ) -> RecoveredEnd.Verdict {
@@ -11,7 +11,7 @@ import Testing
             .verdict(floor: 10, wasFoundDamaged: wasFoundDamaged)
     }
 
-    @Test("Only what follows all that was durable or committed is cut off")
+    @Test("Only data above the durable and committed offsets is truncated")
     func tails() {
         for cause in [RecoveredEnd.Cause.badBatch, .gap] {
             #expect(verdict(cause, at: 10) == .cut)
@@ -21,7 +21,7 @@ import Testing
         #expect(verdict(.endOfFiles, at: 9) == .damaged)
     }
 
-    @Test("What the disk does not give back, or a running process found damaged, is never cut off")
+    @Test("Unreadable data, or corruption found by a running process, is never truncated")
     func noCrash() {
         #expect(verdict(.unreadable, at: 20) == .damaged)
         #expect(verdict(.badBatch, at: 20, wasFoundDamaged: true) == .damaged)
@@ -35,16 +35,16 @@ import Testing
         RecoveredStart(first: first, noted: noted, end: end, isEndDamaged: isEndDamaged)
     }
 
-    @Test("A log starts where that was noted, unless the note can't be true")
+    @Test("A log starts at its checkpointed start, unless that is impossible")
     func starts() {
         #expect(start(first: 5, noted: nil).offset == 5)
         #expect(start(first: 5, noted: 8).offset == 8)
-        // Above the log's end: either the note is wrong, or the records are lost.
+        // Above the log end: either the checkpoint is wrong, or the records are lost.
         let untrue = start(first: 5, noted: 21)
         #expect(untrue.offset == 5 && untrue.isNoteUntrue && !untrue.isDamaged)
         let lost = start(first: 5, noted: 21, isEndDamaged: true)
         #expect(lost.offset == 20 && !lost.isNoteUntrue)
-        // The records between the noted start and the first segment are missing.
+        // The records between the checkpointed start and the first segment are missing.
         let late = start(first: 5, noted: 3)
         #expect(late.offset == 5 && late.isDamaged)
     }
@@ -68,19 +68,19 @@ import Testing
                 hasRecords: hasRecords, hadRecords: hadRecords))
     }
 
-    @Test("Of a log that was moved the copy with one more move counts, and the other is deleted")
+    @Test("After a move the copy with the higher move count wins, and the other is deleted")
     func moved() {
         #expect(
             LogCopyVerdict.verdicts(on: [copy(epoch: 3, moves: 1), copy(epoch: 3, moves: 2)])
                 == [.delete, .use])
-        // Where only a note says whose the older one is, it may be another log.
+        // If only the checkpoint identifies the older copy, it may be another log.
         #expect(
             LogCopyVerdict.verdicts(on: [
                 copy(epoch: 3, moves: 1, isFromFile: false), copy(epoch: 3, moves: 2),
             ]) == [.setAside, .use])
     }
 
-    @Test("A log that was made anew counts, unless it is empty and nobody else has the records")
+    @Test("A recreated log wins, unless it is empty and no other broker has the records")
     func madeAnew() {
         let old = copy(epoch: 3)
         #expect(LogCopyVerdict.verdicts(on: [old, copy(epoch: 4)]) == [.setAside, .use])
@@ -95,13 +95,13 @@ import Testing
         }
     }
 
-    @Test("Nothing is used or removed while one of the copies can't be told to be anyone's")
+    @Test("Nothing is used or removed while one copy's identity is unreadable")
     func unreadable() {
         #expect(LogCopyVerdict.verdicts(on: [copy(epoch: 3), .unreadable]) == [.leave, .leave])
         #expect(LogCopyVerdict.verdicts(on: []) == [])
     }
 
-    @Test("A copy of a deleted topic makes way for one that is wanted")
+    @Test("A deleted topic's copy loses to a wanted one")
     func deletedTopic() {
         #expect(
             LogCopyVerdict.verdicts(on: [

@@ -4,7 +4,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// What a broker does with a log from time to time; returns how many segments went.
+/// Applies retention as a broker does, and returns the number of removed segments.
 @discardableResult
 private func retain(
     _ log: Log, _ policy: RetentionPolicy, now: Int64, below limit: Offset? = nil
@@ -54,7 +54,7 @@ struct RetentionTests {
         log = try tenSegments(in: directory)
     }
 
-    @Test("Segments go whose newest record is too old")
+    @Test("Segments whose newest record is too old are removed")
     func age() throws {
         #expect(try segments(temporary) == Array(0..<10))
         #expect(try retain(log, byAge(5_000), now: 8_500) == 4)
@@ -118,7 +118,7 @@ struct RetentionTests {
         }
     }
 
-    @Test("A log where nothing happens any more empties, and goes on where it ended")
+    @Test("An idle log empties, and continues at its end offset")
     func quiet() throws {
         #expect(try retain(log, byAge(5_000), now: 1_000_000) == 10)
         #expect(log.logStartOffset == 10 && log.logEndOffset == 10)
@@ -134,7 +134,7 @@ struct RetentionTests {
         #expect(reopened.latestEpoch == 0)
     }
 
-    @Test("The segment that is written stays if it has grown since it was looked at")
+    @Test("The active segment is kept if it has grown since the snapshot")
     func grown() throws {
         var survey = log.survey(below: 10)
         let start = try #require(try survey.start(by: byAge(1), now: 1_000_000))
@@ -152,7 +152,7 @@ struct RetentionTests {
         #expect(try wide.confirm(end, by: survey) == 0)
     }
 
-    @Test("At least so many bytes are kept")
+    @Test("At least retention.bytes are kept")
     func size() throws {
         let one = log.byteCount / 10
         #expect(try retain(log, bySize(Int64(one * 3)), now: 0) == 7)
@@ -162,7 +162,7 @@ struct RetentionTests {
         #expect(log.logStartOffset == 10)
     }
 
-    @Test("Whichever of age and size says so removes, and neither removes nothing")
+    @Test("Either the age or the size limit removes segments; without limits, nothing does")
     func both() throws {
         let one = Int64(log.byteCount / 10)
         let policy = RetentionPolicy(maxAge: .milliseconds(5_000), minBytes: one * 8)
@@ -190,7 +190,7 @@ struct RetentionTests {
         #expect(log.logStartOffset == 6)
     }
 
-    @Test("Files are renamed first; what a crash leaves of them goes at the next start")
+    @Test("Files are renamed first, and the next start removes what a crash leaves")
     func leftovers() throws {
         let ticket = try #require(try log.prepareStart(4))
         try ticket.perform()
@@ -224,7 +224,7 @@ struct RetentionTests {
         #expect(log.logStartOffset == 0 && log.logEndOffset == 15)
     }
 
-    @Test("A log that starts anew is not harmed by what is still to be renamed")
+    @Test("Pending renames do not affect a fully truncated log")
     func startedAnew() throws {
         let ticket = try #require(try log.prepareStart(4))
         try ticket.perform()
@@ -238,7 +238,7 @@ struct RetentionTests {
     }
 }
 
-@Suite("When a log starts a new segment")
+@Suite("When a log rolls a segment")
 struct RollingTests {
     private let temporary: TemporaryDirectory
     private let directory: LogDirectory
@@ -248,7 +248,7 @@ struct RollingTests {
         directory = try LogDirectory.open(temporary.path)
     }
 
-    @Test("When a batch is younger than the segment's first by more than the age")
+    @Test("When a batch is more than segment.ms newer than the segment's first")
     func age() throws {
         var config = LogConfig()
         config.segmentAge = .seconds(10)
@@ -299,8 +299,8 @@ struct RollingTests {
     }
 }
 
-/// D10: at whatever call of retention the power fails, and whatever is kept of what was not synced,
-/// nothing reappears below a start that was in force, and nothing above is missing.
+/// D10: after a power loss at any step of retention, nothing reappears below an effective log start offset, and nothing
+/// above it is missing.
 @Test(arguments: 0..<10 as Range<UInt64>) func powerMayFailAtEachStepOfRetention(seed: UInt64)
     throws
 {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Storage
 
-/// When a bit turns.
+/// When a bit flips.
 enum RotMoment: CaseIterable {
     /// While the log is in use.
     case running
@@ -14,10 +14,10 @@ enum RotMoment: CaseIterable {
     case afterCrash
 }
 
-/// D6, S4: whichever bit of a log turns, nobody reads anything else than was written, what is told of the
-/// damage is true, and a repair gives the log that there was.
+/// D6, S4: after any bit flip, readers see only what was written, the corruption is reported accurately, and a repair
+/// restores the log.
 ///
-/// All the bytes are tried that no checksum covers, and some of every other field.
+/// Covers every byte without a checksum, and some of every other field.
 @Test(arguments: 0..<8, RotMoment.allCases) func anyBitMayTurn(
     bit: Int, moment: RotMoment
 ) throws {
@@ -46,7 +46,7 @@ private struct RottingLog {
     /// The log as it was written, in the order of offsets.
     private(set) var batches: [Batch] = []
 
-    /// A log of several segments and epochs, all of it durable, and noted so.
+    /// A log of several segments and epochs, fully durable and checkpointed.
     init() throws {
         directory = try LogDirectory.open("/data", fileSystem: disk)
         (log, _) = try directory.openLog("t-0", config: Self.config)
@@ -90,7 +90,7 @@ private struct RottingLog {
         return report
     }
 
-    /// Lets a bit of `batch` turn, and the log be found damaged, and repaired from a copy that is whole.
+    /// Flips a bit of `batch`, expects the corruption to be found, and repairs the log from an intact copy.
     mutating func check(_ batch: Int, byte: Int, bit: Int, _ moment: RotMoment) throws {
         let what: Comment = "bit \(bit) of byte \(byte) of batch \(batch), \(moment)"
         let damaged = batches[batch]
@@ -124,7 +124,7 @@ private struct RottingLog {
         try checkWhole(what)
     }
 
-    /// Reads from every batch on: what comes is as it was written, or the batch is refused, or one below.
+    /// Reads from every batch, expecting the written data or an error at or below the corrupt batch.
     private func readAll(
         until end: Offset?, _ damaged: RecordBatchHeader, _ what: Comment
     ) throws {
@@ -135,7 +135,7 @@ private struct RottingLog {
                 bytes = try log.read(from: first.header.baseOffset, below: .max, maxBytes: 250)
             } catch {
                 #expect(error.isOfBytes, what)
-                // Something may have to be read that lies before what is asked for.
+                // A read may have to scan earlier batches.
                 #expect(first.path == log.path(of: damaged.baseOffset), what)
                 continue
             }
@@ -201,7 +201,7 @@ struct EpochSurveyTests {
     }
 
     @Test func epochsNeverFallAlongTheBatchesThatPass() {
-        // Every row of five batches with epochs from -1 to 2.
+        // Every sequence of five batches with epochs from -1 to 2.
         for row in 0..<1_024 {
             let epochs = (0..<5).map { Int32(row >> ($0 * 2) & 3) - 1 }
             var sequence = BatchSequence(

@@ -20,7 +20,7 @@ import Testing
         }
     }
 
-    /// Sifts step by step: the base offsets of what is kept, and how many bytes were read.
+    /// Scans step by step, and returns the base offsets of the kept batches and the bytes read.
     private func sift(
         _ log: Log, _ filter: RecordFilter, from start: Offset = 0, readable: Offset = 120,
         maxReadBytes: Int = 1 << 20

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Storage
 
-@Suite("Logs that are set aside") struct StrayLogTests {
+@Suite("Stray logs") struct StrayLogTests {
     private let id = TopicID(high: 1, low: 2)
 
     /// A log with ten records of which the first two are deleted, closed.
@@ -30,7 +30,7 @@ import Testing
         try logs.closeLog(log)
     }
 
-    @Test("Come back as they were, under another name too", arguments: [1, 230, 249])
+    @Test("Are restored unchanged, even under another name", arguments: [1, 230, 249])
     func comeBack(nameLength: Int) throws {
         let directory = try TemporaryDirectory()
         let topic = String(repeating: "x", count: nameLength)
@@ -59,8 +59,8 @@ import Testing
         try expectLog(other, in: second)
     }
 
-    /// D8, S7: what is set aside on a full disk, or with a crash in between, is not lost.
-    @Test("Are as they were, or set aside as a whole, whenever the power fails")
+    /// D8, S7: a log that is quarantined on a full disk, or across a crash, is not lost.
+    @Test("Are quarantined atomically under power loss")
     func powerFailures() throws {
         let folder = PartitionFolder(topic: "t", partition: 0)
         var step = 0
@@ -88,7 +88,7 @@ import Testing
         #expect(step > 3)
     }
 
-    @Test("Whose a log is stays known when the file that says so is damaged")
+    @Test("A log's identity survives a corrupt partition.metadata")
     func damagedMetadata() throws {
         let directory = try TemporaryDirectory()
         let folder = PartitionFolder(topic: "t", partition: 0)
@@ -111,7 +111,7 @@ import Testing
         #expect(try directory.bytes("t-0/partition.metadata") == good)
     }
 
-    @Test("A file without a checksum counts, unless it was noted otherwise when it was as old")
+    @Test("A file without a checksum wins, unless a checkpoint that is as new contradicts it")
     func filesOfEarlierReleases() throws {
         let other = TopicID(high: 8, low: 9)
         let noted = PartitionMetadata(topicID: id, brokerEpoch: 5)
@@ -123,15 +123,15 @@ import Testing
         #expect(choose(id, 5, noted) == id)
         // A digit has changed.
         #expect(choose(other, 5, noted) == id)
-        // That release deleted the topic, and made one of the same name.
+        // That release deleted and recreated the topic.
         #expect(choose(other, 6, noted) == other)
-        // With a checksum it counts in any case.
+        // A file with a checksum always wins.
         let file = PartitionMetadata(topicID: other, brokerEpoch: 5).encoded
         #expect(PartitionMetadata.choose(file: file, noted: noted)?.metadata.topicID == other)
         #expect(PartitionMetadata.choose(file: nil, noted: nil) == nil)
     }
 
-    @Test("A log in place of a lost one is damaged, also if nothing was noted, until it is cut")
+    @Test("A lost log's replacement is corrupt until truncated, even without checkpoints")
     func missingLogs() throws {
         let directory = try TemporaryDirectory()
         let folder = PartitionFolder(topic: "t", partition: 0)

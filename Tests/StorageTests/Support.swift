@@ -38,8 +38,7 @@ final class TemporaryDirectory {
         try LocalFileSystem().contents(of: path)
     }
 
-    /// Another directory with the same files in it: what a crash now would leave behind, if nothing
-    /// was lost.
+    /// Copies the directory, as a crash that loses nothing would leave it.
     func copy() throws -> TemporaryDirectory {
         let copy = try TemporaryDirectory()
         try Self.copy(from: path, to: copy.path)
@@ -61,7 +60,7 @@ final class TemporaryDirectory {
     }
 }
 
-/// A batch of `count` records whose values are `size` bytes long and tell the record's number.
+/// A batch of `count` records whose `size`-byte values contain the record's number.
 func makeBatch(
     _ count: Int = 1, size: Int = 20, timestamp: Int64 = 1_000, from number: Int = 0
 ) -> ByteBuffer {
@@ -104,7 +103,7 @@ extension Log {
         return texts
     }
 
-    /// Whether every record says that it is where it is, from the log start to the log end.
+    /// Whether every record's value matches its offset, from the log start to the log end.
     func isWhole(maxBytes: Int = 1 << 20) throws -> Bool {
         let texts = try texts(maxBytes: maxBytes)
         var offset = logStartOffset

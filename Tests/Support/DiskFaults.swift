@@ -2,15 +2,15 @@ package import Essentials
 import Glibc
 import Synchronization
 
-/// Calls that fail, from some moment on.
+/// A run of failing calls.
 package struct DiskFault: Sendable {
     /// The `errno`; only calls that take space fail with ENOSPC.
     package var code: Int32
-    /// How many calls go well before.
+    /// The number of calls that succeed first.
     package var after: Int
     /// How many fail in a row.
     package var count: Int
-    /// Which calls it concerns, by operation and path; reads too.
+    /// Selects the affected calls, including reads, by operation and path.
     package var concerns: @Sendable (_ operation: String, _ path: String) -> Bool
 
     package init(
@@ -49,10 +49,10 @@ extension DiskFault? {
 }
 
 extension SimulatedDisk {
-    /// Lets calls fail, or no more.
+    /// Sets or clears the fault.
     ///
-    /// A write that fails is made in part; of what a sync that fails was to make durable some is lost for
-    /// good, while memory still has it.
+    /// A failed write is partly applied. A failed sync permanently loses some of its data, which stays in the page
+    /// cache.
     package func fail(_ fault: DiskFault?) {
         state.withLock { state in
             state.fault = fault
@@ -63,7 +63,7 @@ extension SimulatedDisk {
     /// How many calls have failed since `fail`.
     package var faultCount: Int { state.withLock { $0.faultCount } }
 
-    /// Turns one bit of a file, on the disk and in memory; returns which, `nil` if there is none.
+    /// Flips one bit of some file, on disk and in memory, and returns which; `nil` if there is no file.
     package func flipBit(
         in concerns: (String) -> Bool = { _ in true }
     ) -> (path: String, position: Int)? {
@@ -82,7 +82,7 @@ extension SimulatedDisk {
         }
     }
 
-    /// Turns one bit of one file, on the disk and in memory.
+    /// Flips one bit of a given file, on disk and in memory.
     package func flip(_ bit: Int, at position: Int, of path: String) {
         state.withLock { state in
             guard let inode = state.find(path), position < inode.durable.count else { return }
@@ -91,7 +91,7 @@ extension SimulatedDisk {
         }
     }
 
-    /// Lets the next write to a file go to another place of it; that shows after the next restart.
+    /// Misdirects the next write within its file, which shows after the next restart.
     package func misplaceNextWrite() {
         state.withLock { $0.isMisplacing = true }
     }
@@ -112,7 +112,7 @@ extension SimulatedDisk.State {
         return fault.code
     }
 
-    /// Where on the disk a write goes that should go to `position`.
+    /// Returns the actual position of a write aimed at `position`.
     mutating func landing(of position: Int) -> Int {
         guard isMisplacing else { return position }
         isMisplacing = false

@@ -2,19 +2,19 @@ import Foundation
 package import Storage
 import Synchronization
 
-/// This machine's disk, on which a test lets chosen calls fail or wait.
+/// The local file system, with calls that a test can fail or block.
 ///
-/// `SimulatedDisk` is the one to use for power failures and for runs that must repeat exactly: it keeps all
-/// files in memory. This one has real files, for tests that run several threads.
+/// It uses real files, for multithreaded tests. Use the in-memory `SimulatedDisk` for power losses and deterministic
+/// runs.
 package final class FaultyDisk: FileSystem, @unchecked Sendable {
     // Sendable: `state` is touched only while `condition` is locked.
 
     /// One call to the disk.
     package struct Call: Sendable {
-        /// "open", "create", "make", "rename", "remove", "read", "write", "truncate", "reserve", "allocate",
-        /// "drop", "write out", "sync", "sync directory", "sync file system" or "sync volume".
+        /// "open", "create", "make", "rename", "remove", "read", "write", "truncate", "reserve", "allocate", "drop",
+        /// "write out", "sync", "sync directory", "sync file system" or "sync volume".
         ///
-        /// Calls that only ask for names, sizes, room and locks are not among them.
+        /// Queries for names, sizes and free space, and locks, are not recorded.
         package var operation: String
         /// After a rename, the new path.
         package var path: String
@@ -35,7 +35,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         var rule: Rule?
         /// Every call below this path fails.
         var brokenPath: String?
-        /// How many of the calls that the rule concerns succeed first, and how many then fail.
+        /// The number of matching calls that succeed first, and the number that then fail.
         var successesLeft = 0
         var failuresLeft = Int.max
         var failureCount = 0
@@ -55,8 +55,8 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     fileprivate let isInMemory: @Sendable (_ path: String) -> Bool
 
     /// - Parameters:
-    ///   - hasVolumes: whether whole file systems can be synced at once; such syncs do nothing but fail.
-    ///   - isInMemory: whether a read of a file needs no disk. A reader that must not wait is refused otherwise.
+    ///   - hasVolumes: whether volume syncs are supported; they have no effect but can fail.
+    ///   - isInMemory: whether files count as cached; otherwise non-blocking reads fail.
     package init(
         hasVolumes: Bool = false,
         isInMemory: @escaping @Sendable (_ path: String) -> Bool = { _ in true }
@@ -70,7 +70,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         FaultyDisk(isInMemory: { !$0.hasSuffix(".log") })
     }
 
-    // MARK: What a test asks for
+    // MARK: Fault injection
 
     /// From now on calls for which `rule` gives an `errno` fail with it; `nil` ends that.
     ///
@@ -91,7 +91,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         condition.withLock { state.brokenPath = path }
     }
 
-    /// Leaves room for small files below `path`, but none for records.
+    /// Leaves space for small files below `path`, but none for records.
     package func fill(_ path: String) {
         fail { call in
             guard call.path.hasPrefix("\(path)/") else { return nil }
@@ -101,14 +101,14 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         }
     }
 
-    /// Says how much room there is where `path` is; without this, that is not known.
+    /// Sets the free space reported for `path`, which is otherwise unknown.
     package func setSpace(_ space: FileSystemSpace, at path: String) {
         condition.withLock { state.spaces[path] = space }
     }
 
-    /// Lets calls that `isHeld` chooses wait until `release`; it may not call the disk itself.
+    /// Blocks the calls that `isHeld` selects until `release`; `isHeld` must not call the disk.
     ///
-    /// None waits for longer than half a minute, so that a test fails and does not hang: see `timeoutCount`.
+    /// A call blocks for at most 30 s, so that a test fails instead of hanging; see `timeoutCount`.
     package func hold(_ isHeld: @escaping @Sendable (Call) -> Bool) {
         condition.withLock { state.isHeld = isHeld }
     }
@@ -125,13 +125,13 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         }
     }
 
-    /// Whether the first byte of every read is another than was written.
+    /// Whether the first byte of every read is corrupted.
     package var damagesReads: Bool {
         get { condition.withLock { state.damagesReads } }
         set { condition.withLock { state.damagesReads = newValue } }
     }
 
-    // MARK: What a test is told
+    // MARK: Observations
 
     /// The calls so far, each as operation and file name.
     package var calls: [String] { condition.withLock { state.calls } }
@@ -139,7 +139,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     package var failureCount: Int { condition.withLock { state.failureCount } }
     /// How many calls wait now.
     package var heldCount: Int { condition.withLock { state.heldCount } }
-    /// How many calls went on though nobody had released them.
+    /// The number of blocked calls that timed out.
     package var timeoutCount: Int { condition.withLock { state.timeoutCount } }
     /// How many reads there were that may wait for the disk.
     package var diskReadCount: Int { condition.withLock { state.diskReadCount } }
@@ -152,7 +152,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
         if isBroken { throw FileError(operation, path, code: EIO) }
     }
 
-    /// Notes the call, waits while it is held, and says how it fails, if it does.
+    /// Records the call, blocks while it is held, and returns its failure, if any.
     fileprivate func failure(_ operation: String, _ path: String) -> FileError? {
         do throws(FileError) { try checkIsThere(operation, path) } catch { return error }
         let call = Call(operation: operation, path: path)
@@ -224,7 +224,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
 
     @discardableResult
     package func makeDirectory(_ path: String) throws(FileError) -> Bool {
-        // One that is there already needs no room.
+        // An existing one needs no space.
         if (try? disk.isDirectory(path)) != true { try check("make", path) }
         return try disk.makeDirectory(path)
     }
@@ -269,7 +269,7 @@ package final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 }
 
-/// A file system whose syncs do nothing but fail.
+/// A volume whose syncs have no effect but can fail.
 private final class FaultyVolume: Volume {
     private let path: String
     private let disk: FaultyDisk
@@ -340,7 +340,7 @@ private final class FaultyFile: File {
         file.reserve(range)
     }
 
-    /// Takes up nothing, so that tests leave the machine's disk as empty as it was.
+    /// Allocates nothing, so that tests do not fill the real disk.
     func allocate(_ size: Int) throws(FileError) { try disk.check("allocate", path) }
 
     func writeOut(_ range: Range<Int>, waits: Bool) throws(FileError) {

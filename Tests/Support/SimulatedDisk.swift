@@ -3,19 +3,18 @@ import Glibc
 package import Storage
 import Synchronization
 
-/// A disk in memory that can lose power, fail, run full and rot; see `DiskFaults` for all but the first.
+/// An in-memory disk that can lose power; `DiskFaults` adds I/O errors, a full disk and bit rot.
 ///
-/// When power fails, unsynced writes are kept or lost by the sector, in any combination; a file that
-/// grew has zeros where nothing was kept. Names made, changed and removed since their directory was
-/// synced are kept or lost one by one, directories with all that is in them. All chance follows from
-/// the seed and the calls made.
+/// On a power loss, unsynced writes are kept or lost per sector, in any combination, and a grown file has zeros where
+/// nothing was kept. Unsynced directory changes are kept or lost individually, directories with their contents. All
+/// randomness follows from the seed and the calls.
 package final class SimulatedDisk: FileSystem {
     package static let sectorSize = 64
-    /// With `TRACE` in the environment every call is printed, for looking at one run.
+    /// With `TRACE` in the environment every call is printed, for debugging one run.
     package static let isTracing = getenv("TRACE") != nil
 
     enum Change: Sendable {
-        /// Where it went on the disk is not always where it should have gone.
+        /// A misdirected write has another position on disk.
         case write(position: Int, bytes: [UInt8])
         case truncate(to: Int)
     }
@@ -42,15 +41,15 @@ package final class SimulatedDisk: FileSystem {
         let root = Inode(isDirectory: true)
         var changes: [NameChange] = []
         var generator: SeededGenerator
-        /// How many more calls go well before the power fails; `nil` for all.
+        /// The number of calls that succeed before the power fails; `nil` for no limit.
         var callsLeft: Int?
         var isDown = false
         var fault: DiskFault?
         var faultCount = 0
         var isMisplacing = false
-        /// Files opened before a crash are of no use after it.
+        /// A crash invalidates open files.
         var boot = 0
-        /// Of all calls, their bytes, and what was kept at each restart.
+        /// A hash of all calls, their bytes, and what each restart kept.
         var history: UInt64 = 0xcbf2_9ce4_8422_2325
 
         mutating func note(_ bytes: some Sequence<UInt8>) {
@@ -72,7 +71,7 @@ package final class SimulatedDisk: FileSystem {
 
     package var isDown: Bool { state.withLock { $0.isDown } }
 
-    /// The same for two runs only if both made the same calls and lost the same.
+    /// Equal for two runs only if they made the same calls and lost the same data.
     package var history: UInt64 { state.withLock { $0.history } }
 
     /// Starts again with what was durable, and with some of what was not.
@@ -84,7 +83,7 @@ package final class SimulatedDisk: FileSystem {
                 for (directory, name, inode) in change { directory.durableNames[name] = inode }
             }
             state.changes = []
-            // In an order of their own, or chance would fall differently in every process.
+            // Use a fixed order, or the random choices would differ between processes.
             for (_, inode) in state.all(durable: true) {
                 inode.names = inode.durableNames
                 inode.keepChanges { isKept(&state) }
@@ -97,7 +96,7 @@ package final class SimulatedDisk: FileSystem {
         }
     }
 
-    /// Lets the process start again; the system stays, and with it all that was not yet written.
+    /// Restarts the process only, keeping the page cache with its unsynced data.
     package func restartProcess() {
         Self.trace("the process starts again")
         state.withLock { $0.boot += 1 }
@@ -107,7 +106,7 @@ package final class SimulatedDisk: FileSystem {
         if isTracing { print(what()) }
     }
 
-    /// Makes a call, unless the power is off, or goes off with it, or the call is to fail.
+    /// Performs a call, unless the power is off, fails during it, or a fault applies.
     private func call<T: Sendable>(
         _ operation: String, _ path: String, changes: Bool = true, takesSpace: Bool = false,
         failing: (inout State) -> Void = { _ in },
@@ -118,7 +117,7 @@ package final class SimulatedDisk: FileSystem {
             Self.trace("\(operation) \(path)")
             if changes, let left = state.callsLeft {
                 state.callsLeft = left - 1
-                // Half of the last calls are made, though nobody hears of it.
+                // Half of the interrupted calls take effect, although they report failure.
                 if left == 0 {
                     state.isDown = true
                     if Bool.random(using: &state.generator) { _ = try body(&state) }
@@ -207,7 +206,7 @@ package final class SimulatedDisk: FileSystem {
 
     package func syncDirectory(_ path: String) throws(FileError) {
         let failing: (inout State) -> Void = { state in
-            // Some of it is durable; what is not may be lost still, or made durable the next time.
+            // Some changes become durable; the rest may still be lost, or synced next time.
             guard let directory = state.find(path) else { return }
             let isKept = state.keeping()
             var left: [NameChange] = []
@@ -283,7 +282,7 @@ extension SimulatedDisk.State {
         return inode
     }
 
-    /// Lets each path mean what stands beside it, all at once as far as the disk is concerned.
+    /// Applies several name changes atomically.
     mutating func rename(
         _ operation: String, _ targets: [(path: String, inode: Inode?)]
     ) throws(FileError) {
@@ -300,16 +299,16 @@ extension SimulatedDisk.State {
         changes.append(change)
     }
 
-    /// The changes of a directory's names that are not durable, which are forgotten.
+    /// Removes and returns a directory's unsynced name changes.
     mutating func takeChanges(of directory: Inode) -> [SimulatedDisk.NameChange] {
         let taken = changes.filter { $0[0].directory === directory }
         changes.removeAll { $0[0].directory === directory }
         return taken
     }
 
-    /// Makes durable what `isKept` says of all that was changed, and forgets the rest.
+    /// Makes durable the changes that `isKept` selects, and drops the rest.
     mutating func syncAll(where isKept: (inout Self) -> Bool) {
-        // Names that are not may be lost still, or made durable the next time; bytes are not tried again.
+        // Dropped names may still be lost, or synced next time; dropped bytes are not retried.
         while let change = changes.first, isKept(&self) {
             for (directory, name, inode) in change { directory.durableNames[name] = inode }
             changes.removeFirst()
@@ -331,7 +330,7 @@ extension SimulatedDisk.State {
         return found
     }
 
-    /// What tells of each thing that isn't durable whether it is kept; often all, or nothing.
+    /// Returns a random choice of which unsynced changes are kept; often all or none.
     mutating func keeping() -> (inout Self) -> Bool {
         let chances: [Double] = [0, 0.5, 0.9, 1]
         let chance = chances[Int.random(in: 0..<4, using: &generator)]
@@ -367,7 +366,7 @@ extension SimulatedDisk.Inode {
         changes.append(.truncate(to: size))
     }
 
-    /// Makes durable what `isKept` says of the changes, sector by sector, and forgets the others.
+    /// Makes durable the sectors that `isKept` selects, and drops the rest.
     func keepChanges(where isKept: () -> Bool) {
         for change in changes {
             switch change {
@@ -389,7 +388,7 @@ extension SimulatedDisk.Inode {
         changes = []
     }
 
-    /// What is in memory is what the disk has, except for what is still to be written.
+    /// Resets the cache to the disk's contents plus the pending writes.
     func dropCache() {
         guard changes.isEmpty else { return }
         let size = current.count
@@ -457,7 +456,7 @@ private final class SimulatedFile: File {
     }
 
     func syncData() throws(FileError) {
-        // What the disk didn't take is not tried again, though memory still has it.
+        // Failed writes are not retried, although they stay in the cache.
         let failing: (inout SimulatedDisk.State) -> Void = { state in
             let isKept = state.keeping()
             self.inode.keepChanges { isKept(&state) }

@@ -3,9 +3,9 @@ internal import Foundation
 internal import NIOCore
 internal import Records
 
-/// Prints what one core does with record batches: checksums, building, checking, reading.
+/// Prints single-core throughput for checksumming, building, validating and reading record batches.
 ///
-/// An argument, such as "read, none", limits it to what begins with that.
+/// An argument, such as "read, none", selects the benchmarks with that prefix.
 @main
 enum RecordsBenchmark {
     private static let only = CommandLine.arguments.dropFirst().first ?? ""
@@ -19,9 +19,9 @@ enum RecordsBenchmark {
         }
     }
 
-    /// Processor seconds for one call of `body`, the best of some rounds of at least 50 ms each.
+    /// Returns the CPU seconds for one call of `body`, the best of several rounds of at least 50 ms.
     ///
-    /// Not the time that passes, so that others on the machine spoil little.
+    /// CPU time is less sensitive to other load than wall time.
     private static func seconds(_ body: () throws -> Void) rethrows -> Double {
         var calls = 1
         var best = Double.infinity
@@ -74,7 +74,7 @@ enum RecordsBenchmark {
         print()
     }
 
-    /// Values like lines of a log: words, numbers, some that repeat.
+    /// Values that resemble log lines, with words, numbers and some repetition.
     private static func values(_ count: Int, of bytes: Int) -> [[UInt8]] {
         var generator = SeededGenerator(seed: 1)
         let words = [

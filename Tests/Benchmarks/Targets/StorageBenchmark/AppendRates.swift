@@ -2,7 +2,7 @@ internal import Foundation
 internal import Glibc
 internal import Storage
 
-/// Appends to one log through all of `Storage`, and lets fio write a file in the same way.
+/// Compares appends to one log with fio writing a file in the same pattern.
 struct AppendRates {
     private let directory: String
     private let rounds: Int
@@ -16,8 +16,7 @@ struct AppendRates {
         appendBytes = options.count("kilobytes", 1_024) << 10
     }
 
-    /// fio's patterns: through the page cache to a new file, one allocated before, and over an old one;
-    /// past the page cache.
+    /// fio's patterns: buffered writes to a new, a preallocated and an existing file, and direct I/O.
     private static let patterns: [(name: String, options: [String])] = [
         ("fio, new file", ["--fallocate=none"]),
         ("fio, allocated", ["--fallocate=native"]),
@@ -69,7 +68,7 @@ struct AppendRates {
         return rate
     }
 
-    /// MB/s of fio, its last sync included; `nil` where it can't be run.
+    /// Returns fio's MB/s including its final sync, or `nil` if fio cannot run.
     private func fioRate(_ options: [String], isSynced: Bool) -> Double? {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")

@@ -1,7 +1,7 @@
 internal import Foundation
 internal import Glibc
 
-/// What threads hand to another one, which waits for it.
+/// A blocking queue between threads.
 final class Arrivals<Element: Sendable>: @unchecked Sendable {
     // `elements` is only touched with `condition` locked.
     private let condition = NSCondition()
@@ -14,7 +14,7 @@ final class Arrivals<Element: Sendable>: @unchecked Sendable {
         condition.unlock()
     }
 
-    /// All that has arrived, at least one.
+    /// Waits for at least one element, and returns all of them.
     func take() -> [Element] {
         condition.lock()
         defer { condition.unlock() }

@@ -3,18 +3,18 @@ internal import NIOCore
 internal import Records
 internal import Storage
 
-/// A batch to append again and again.
+/// A batch for repeated appends.
 struct Content {
     let batch: ByteBuffer
     let headers: [RecordBatchHeader]
 
-    /// A batch of about so many bytes, in records of 1 KB at most.
+    /// Creates a batch of about the given size, with records of at most 1 KB.
     init(bytes: Int) throws {
         var builder = RecordBatchBuilder(capacity: bytes + 1_024)
         var left = bytes - 61
         while left > 0 {
             let size = min(left, 1_024)
-            // What is around the value takes some bytes, too.
+            // Allow for the record's framing.
             builder.append(
                 key: nil, value: [UInt8](repeating: 0x61, count: max(1, size - 12)),
                 timestamp: 1_700_000_000_000)

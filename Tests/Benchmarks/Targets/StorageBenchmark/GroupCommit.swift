@@ -3,8 +3,7 @@ internal import Foundation
 internal import Glibc
 internal import Storage
 
-/// How many single records a second become durable, and after how long, when so many logs are written
-/// at a time: each gets its next record as soon as the last one is durable.
+/// Measures the rate and latency of durable single-record appends, with one in flight per log.
 struct GroupCommit {
     private enum Way: String, CaseIterable {
         case alone = "each on its own"
@@ -42,7 +41,7 @@ struct GroupCommit {
             return
         }
         for log in logs { try content.append(to: log) }
-        // Their first records cost more, and are no part of it.
+        // The first records cost more, and are not measured.
         try FlushTicket.perform(logs.map { $0.prepareFlush() }, on: volume)
 
         var latencies: [Double] = []

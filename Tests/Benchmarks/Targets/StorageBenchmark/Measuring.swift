@@ -8,9 +8,7 @@ func now() -> Double {
     return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
 }
 
-/// Processor seconds of this process so far, those in the kernel among them.
-///
-/// What the kernel does on threads of its own, such as writing back, counts for nobody.
+/// The CPU seconds of this process, user and system, which excludes kernel threads such as writeback.
 func processorTime() -> Double {
     var usage = rusage()
     getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
@@ -19,7 +17,7 @@ func processorTime() -> Double {
 }
 
 extension [Double] {
-    /// The smallest value that so many of all are not above; 0 when there are none.
+    /// Returns a percentile, or 0 if there are no values.
     func quantile(_ fraction: Double) -> Double {
         guard !isEmpty else { return 0 }
         let sorted = self.sorted()
@@ -29,7 +27,7 @@ extension [Double] {
     var median: Double { quantile(0.5) }
 }
 
-/// What a system call gave back, or a look at `errno` and the end of the program.
+/// Returns a system call's result, or exits with its `errno`.
 @discardableResult
 func check<T: SignedInteger>(_ result: T, _ what: String) -> T {
     if result >= 0 { return result }
@@ -41,7 +39,7 @@ func check<T: SignedInteger>(_ result: T, _ what: String) -> T {
 /// Prints the cells of a row as a line of a Markdown table.
 func printRow(_ cells: [String]) {
     print("| " + cells.joined(separator: " | ") + " |")
-    // So that the table is seen as it grows, wherever it goes.
+    // Flush, so that each row appears at once.
     fflush(nil)
 }
 
@@ -54,7 +52,7 @@ func text(_ value: Double, _ digits: Int = 0) -> String {
     String(format: "%.\(digits)f", value)
 }
 
-/// Bytes as people say them: 16k, 1m.
+/// Formats a size as 16k or 1m.
 func sizeText(_ bytes: Int) -> String {
     bytes >= 1 << 20 ? "\(bytes >> 20)m" : "\(bytes >> 10)k"
 }

@@ -3,7 +3,7 @@ internal import Foundation
 internal import Glibc
 internal import Storage
 
-/// How long it takes to open many logs after a clean stop, one after the other, and in how much memory.
+/// Measures the time and memory to open many logs sequentially after a clean shutdown.
 struct OpenLogs {
     private let directory: String
     private let count: Int
@@ -16,7 +16,7 @@ struct OpenLogs {
     }
 
     func run() throws {
-        // Opened by another process, whose memory is not that of making them.
+        // Another process opens them, so that the memory used to create them is not counted.
         if isAgain { return try openAgain() }
         try make()
         let process = Process()

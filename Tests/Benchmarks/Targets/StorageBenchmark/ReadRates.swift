@@ -4,7 +4,7 @@ internal import Glibc
 internal import NIOCore
 internal import Storage
 
-/// Reads a log from one end to the other, 1 MB at a time, beside bare loops over the same file.
+/// Compares sequential 1 MB reads of a log with plain loops over the same file.
 struct ReadRates {
     private let directory: String
     private let rounds: Int
@@ -20,7 +20,7 @@ struct ReadRates {
     func run() throws {
         let content = try Content(bytes: 64 << 10)
         var config = LogConfig()
-        // One file, so that the loops have the same to do.
+        // A single file, so that the loops do the same work.
         config.segmentBytes = Int(Int32.max)
         let (log, _) = try Log.open(
             at: "\(directory)/t-0", config: config, afterCleanShutdown: false)
@@ -70,7 +70,7 @@ struct ReadRates {
         while offset < log.logEndOffset {
             let bytes = try log.read(from: offset, below: .max, maxBytes: Self.readBytes)
             var next = bytes.readerIndex
-            // The length and the last offset's distance of each batch.
+            // Each batch's length and last offset delta.
             while let length: Int32 = bytes.getInteger(at: next + 8),
                 let base: Int64 = bytes.getInteger(at: next),
                 let last: Int32 = bytes.getInteger(at: next + 23)

@@ -5,16 +5,15 @@ internal import NIOCore
 internal import Records
 internal import Storage
 
-/// Compares ways to send a segment that is in the page cache over loopback TCP, in HTTP/2 DATA frames of
-/// several sizes, and what `Log.readCached` makes of it.
+/// Compares ways to send a cached segment over loopback TCP in HTTP/2 DATA frames, including `Log.readCached`.
 ///
-/// The receiver is a thread that drops what it gets. Its processor time is given apart: on loopback, what
-/// the sender doesn't copy, the receiver does.
+/// The receiver is a thread that discards the data. Its CPU time is reported separately, because on loopback it does
+/// the copying that the sender avoids.
 struct Serve {
     private enum Way: String, CaseIterable {
         /// `pread` into one buffer; frame head and payload by one `writev`.
         case reused = "pread into a reused buffer, writev"
-        /// The same into a buffer of its own each time, as a reader that hands them on does.
+        /// The same with a new buffer each time, as in a reader that passes buffers on.
         case fresh = "pread into a fresh buffer, writev"
         /// Head by `send` with `MSG_MORE`, payload by `sendfile`.
         case sendfile = "send the head, sendfile"
@@ -158,7 +157,7 @@ struct Serve {
         }
         let processor = threadTime() - startProcessor
         shutdown(sender, Int32(SHUT_WR))
-        // The receiver says when it has everything.
+        // The receiver confirms that it has everything.
         var receiverTime = 0.0
         check(recv(sender, &receiverTime, 8, Int32(MSG_WAITALL)), "receive")
         let seconds = now() - start
@@ -245,14 +244,14 @@ struct Serve {
     }
 }
 
-/// Processor seconds of this thread so far.
+/// The CPU seconds of this thread.
 private func threadTime() -> Double {
     var time = timespec()
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
     return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
 }
 
-/// Drops what arrives, and at the end tells how much processor time that took.
+/// Discards the received data, and finally reports its CPU time.
 private func drain(_ socket: Int32) {
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4_096)
     defer { buffer.deallocate() }

@@ -1,9 +1,9 @@
 internal import Foundation
 internal import Glibc
 
-/// Measures how bytes reach the disk and come back from it.
+/// Measures storage write and read performance.
 ///
-/// Files are written below the directory that is given, in one that is removed at the end.
+/// Files go to a temporary subdirectory of the given directory.
 @main
 enum StorageBenchmark {
     private static let usage = """

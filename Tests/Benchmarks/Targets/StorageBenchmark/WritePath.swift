@@ -1,20 +1,20 @@
 internal import Foundation
 internal import Glibc
 
-/// Compares ways to append to files, by system calls alone: what `Storage` does is chosen by this.
+/// Compares ways to append to files with raw system calls, to guide the design of `Storage`.
 ///
-/// The appends are a little smaller than 16 KB, 128 KB and 1 MB, since batches end anywhere.
+/// The appends are slightly smaller than 16 KB, 128 KB and 1 MB, because batches are not block-aligned.
 struct WritePath {
     private enum Way: String, CaseIterable {
         /// Through the page cache to a file that grows.
         case buffered = "buffered, new file"
         /// The same, after `fallocate` of the next chunk, which makes the file longer.
         case preallocated = "buffered, preallocated"
-        /// The same, but the file's size stays what was written.
+        /// The same, but keeping the file size.
         case reserved = "buffered, preallocated, size kept"
-        /// Over what an old file holds.
+        /// Overwriting an existing file.
         case recycled = "buffered, recycled"
-        /// Past the page cache, to whole blocks; what doesn't fill one is written again.
+        /// Direct I/O in whole blocks; a partial block is rewritten.
         case direct = "direct, preallocated"
         case directRecycled = "direct, recycled"
     }
@@ -111,12 +111,12 @@ struct WritePath {
         cell.processor.append((processorTime() - startProcessor) / Double(written) * 1e9)
         cell.latency.append(latencies.quantile(0.99) * 1e6)
         for number in files.indices { files[number].close() }
-        // What it left to be written back is not to slow down the next.
+        // Pending writeback must not slow down the next run.
         sync()
     }
 }
 
-// Linux has these; the module of its C library leaves them out.
+// Swift's Glibc module omits these.
 @_silgen_name("fallocate")
 private func fallocate(_ file: Int32, _ mode: Int32, _ start: off_t, _ length: off_t) -> Int32
 private let keepSize: Int32 = 1
@@ -135,7 +135,7 @@ private struct WrittenFile {
     private let isRecycled: Bool
     private let allocation: Allocation
     private let chunk: Int
-    /// Room for an append and the start of its first block; only for direct writes.
+    /// A buffer for an append and the start of its first block; only for direct writes.
     private let blocks: UnsafeMutableRawBufferPointer?
     private var size = 0
     private var allocated = 0
@@ -158,7 +158,7 @@ private struct WrittenFile {
             isDirect ? .allocate(byteCount: 1 << 20 + 8_192, alignment: 4_096) : nil
     }
 
-    /// Makes a file of written blocks, unless it is there.
+    /// Creates a fully written file, unless it exists.
     private static func fill(_ path: String, to limit: Int) {
         var status = stat()
         if stat(path, &status) == 0, status.st_size == limit { return }
@@ -182,7 +182,7 @@ private struct WrittenFile {
             size = end
             return
         }
-        // The block that is not full is kept in memory, and written with what follows on it.
+        // The partial block is kept in memory, and rewritten with the next append.
         let inBlock = size % 4_096
         let whole = (inBlock + bytes.count + 4_095) / 4_096 * 4_096
         UnsafeMutableRawBufferPointer(rebasing: blocks[inBlock...]).copyMemory(from: bytes)
