@@ -3,23 +3,22 @@ package import Essentials
 package import Logging
 package import NIOCore
 
-/// Has the active controller do something, whichever node that is by then.
+/// Routes requests to the active controller, whichever node that is.
 ///
-/// While no controller is known to be active, or the one that was known says that it is not, a call waits and
-/// is tried again until its deadline. It is never sent twice to a node that may have acted on it.
-///
-/// How a call travels is up to whoever makes it, so that this rule is the same for every protocol.
+/// While no active controller is known, or the known one denies it, a request is retried until its deadline. It is
+/// never resent if a controller may have processed it. The caller supplies the transport, so this holds for every
+/// protocol.
 ///
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
 package final class ActiveControllerCalls: @unchecked Sendable {
-    /// Sends a call to a controller, and gives its answer once, on the event loop.
+    /// Sends a request to a controller, and completes once, on the event loop.
     package typealias Send<Answer> =
         @Sendable (
             _ controller: Endpoint, _ timeout: Duration,
             _ answered: @escaping @Sendable (Result<Answer, Failure>) -> Void
         ) -> Void
 
-    /// How long a call is tried whose caller sets no deadline.
+    /// The timeout for callers that set no deadline.
     private static let patience = TimeAmount.seconds(10)
     private static let pause = TimeAmount.milliseconds(30)
 
@@ -30,33 +29,33 @@ package final class ActiveControllerCalls: @unchecked Sendable {
 
     /// - Parameters:
     ///   - eventLoop: the control loop.
-    ///   - leader: where the quorum's leader listens, unless that is this node; called on `eventLoop`.
+    ///   - leader: returns the quorum leader's address, unless that is this node; called on `eventLoop`.
     package init(eventLoop: any EventLoop, logger: Logger, leader: @escaping () -> Endpoint?) {
         self.eventLoop = eventLoop
         self.logger = logger
         self.leader = leader
     }
 
-    /// Where the quorum's leader listens, as last heard of; `nil` if that is this node or not known.
+    /// The quorum leader's last known address; `nil` if it is unknown or this node leads.
     package var controller: Endpoint? {
         eventLoop.preconditionInEventLoop()
         return leader()
     }
 
-    /// Until when to try for a caller: a little less than it waits, so that it is told why it waits in vain.
+    /// Returns a deadline slightly before the caller's, so that the caller gets the reason instead of a timeout.
     package func deadline(ofCaller deadline: NIODeadline?) -> NIODeadline {
         guard let deadline else { return eventLoop.now + Self.patience }
         let left = max((deadline - eventLoop.now).nanoseconds, 0)
         return deadline - min(.milliseconds(200), .nanoseconds(left / 5))
     }
 
-    /// Makes a call.
+    /// Sends a request, with retries.
     ///
     /// - Parameters:
-    ///   - serveHere: called before each try. If this node is the active controller now, it serves the call,
-    ///     answers it by itself and returns `true`.
-    ///   - completion: called once on the event loop, unless the call was served here. After a failure that
-    ///     is not `isUnprocessed`, the call may have had its effect.
+    ///   - serveHere: called before each attempt. If this node is now the active controller, it serves the request,
+    ///     responds and returns `true`.
+    ///   - completion: called once on the event loop, unless the request was served here. After a failure that is not
+    ///     `isUnprocessed`, the request may have taken effect.
     package func make<Answer: Sendable>(
         by deadline: NIODeadline, orServe serveHere: (@Sendable () -> Bool)? = nil,
         send: @escaping Send<Answer>,
@@ -70,8 +69,8 @@ package final class ActiveControllerCalls: @unchecked Sendable {
                 .failure(
                     Failure(
                         .notController,
-                        "no controller is active now, and only that one can answer this; "
-                            + "`millrace quorum status` says what is known and what to do")))
+                        "there is no active controller; "
+                            + "run `millrace quorum status` for details and next steps")))
         }
         let retry = { @Sendable [self] in
             _ = eventLoop.scheduleTask(in: Self.pause) {
@@ -84,12 +83,12 @@ package final class ActiveControllerCalls: @unchecked Sendable {
                 error.isUnprocessed || error.code == .notController
             else { return completion(result) }
             logger.debug(
-                "the controller did not take a call", metadata: ["error": "\(error)"])
+                "controller request was not processed; retrying", metadata: ["error": "\(error)"])
             retry()
         }
     }
 
-    /// Ends what still waits for a controller.
+    /// Fails the requests that still wait for a controller.
     package func stop() {
         eventLoop.preconditionInEventLoop()
         isStopped = true

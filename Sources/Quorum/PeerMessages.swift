@@ -3,21 +3,20 @@ package import Essentials
 package import NIOCore
 package import Raft
 
-/// What one replica of the metadata log asks of another: a request of its state machine, and beside it what
-/// only the nodes around the state machines have to know.
+/// A request between metadata replicas: a Raft request, plus the fields that only the drivers need.
 package struct PeerRequest: Sendable, Hashable {
     package enum Content: Sendable, Hashable {
         case raft(RaftRequest)
-        /// A voter tells the leader of this epoch that it listens elsewhere than the voter set says.
+        /// A voter reports a changed address to the leader of this epoch.
         case updateVoter(Voter, epoch: LeaderEpoch)
     }
 
     package var content: Content
-    /// Where the sender listens, in a request that begins an epoch.
+    /// The sender's address, in a BeginQuorumEpoch request.
     package var leaderEndpoint: Endpoint?
-    /// The most bytes of records or of a snapshot that the sender takes; of no meaning in other requests.
+    /// The response size limit of a Fetch or FetchSnapshot request.
     package var maxBytes = 0
-    /// The levels of metadata records that the sender of a fetch understands.
+    /// The metadata levels that the sender of a fetch supports.
     package var metadataLevels: ClosedRange<Int32>?
 
     package init(
@@ -31,18 +30,18 @@ package struct PeerRequest: Sendable, Hashable {
     }
 }
 
-/// What a replica answers, with the bytes that its state machine does not see.
+/// A response between metadata replicas, with the payload that the state machine does not see.
 package struct PeerResponse: Sendable, Hashable {
     package enum Content: Sendable, Hashable {
-        /// Of a fetch without the spans of its records, which the receiver reads from `bytes`.
+        /// A fetch response omits its batch spans; the receiver derives them from `bytes`.
         case raft(RaftResponse)
         case updateVoter(EpochResponse)
     }
 
     package var content: Content
-    /// Record batches, or a piece of a snapshot.
+    /// Record batches, or a snapshot chunk.
     package var bytes: ByteBuffer
-    /// Where the leader that `content` names listens, if the answering replica knows.
+    /// The address of the leader that `content` names, if the responder knows it.
     package var leaderEndpoint: Endpoint?
 
     package init(
@@ -54,22 +53,20 @@ package struct PeerResponse: Sendable, Hashable {
     }
 }
 
-/// The way to the other replicas, provided by whoever puts the process together.
-///
-/// It is used on the event loop of the node, and calls back there.
+/// The transport to the other replicas; it is called, and calls back, on the node's event loop.
 package protocol QuorumPeers: AnyObject {
     /// Called when an established connection to a replica has ended.
     var onDisconnect: ((NodeID) -> Void)? { get set }
 
-    /// Asks a replica something.
+    /// Sends a request to a replica.
     ///
     /// - Parameters:
-    ///   - peer: names the connection, which is made anew when the replica's address has changed.
+    ///   - peer: identifies the connection, which is reopened if the address has changed.
     ///   - completion: called once.
     func ask(
         _ peer: NodeID, at address: Endpoint, _ request: PeerRequest, timeout: Duration,
         completion: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void)
 
-    /// Closes all connections; what is still asked fails.
+    /// Closes all connections, and fails the requests in flight.
     func close()
 }

@@ -1,13 +1,13 @@
 #if DEBUG
     internal import Glibc
 
-    /// The safety rule that this process is to break, by its name in one of the enums `BrokenRule`.
+    /// The `BrokenRule` that this process violates on purpose; debug builds only.
     ///
-    /// `Tests/simulate --planted` sets it, to show that it notices each. Only debug builds have it.
+    /// `Tests/simulate --planted` sets it to prove that the simulator detects each violation.
     package enum PlantedBug {
         private static let name = getenv("MILLRACE_TEST_BROKEN_RULE").map { String(cString: $0) }
 
-        /// The rule, if it is one of these.
+        /// Returns the rule if it is a case of `Rule`.
         package static func rule<Rule: RawRepresentable<String>>() -> Rule? {
             name.flatMap { Rule(rawValue: $0) }
         }

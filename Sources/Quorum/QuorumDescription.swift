@@ -2,10 +2,10 @@ internal import Configuration
 package import Essentials
 package import Raft
 
-/// The quorum as its leader sees it; on another node only who that leader is.
+/// The quorum as its leader sees it; other nodes report only the leader and epoch.
 package struct QuorumDescription: Sendable, Hashable {
     package var clusterID: String
-    /// `nil` while the node takes no part in the quorum.
+    /// `nil` while the node is not participating in the quorum.
     package var epoch: LeaderEpoch?
     package var leader: NodeID?
     /// `nil` unless the node leads.
@@ -27,27 +27,27 @@ package struct QuorumDescription: Sendable, Hashable {
 
     package struct Snapshot: Sendable, Hashable {
         package var id: SnapshotID
-        /// `nil` if the file can't be looked at.
+        /// `nil` if the file's size cannot be read.
         package var bytes: Int?
     }
 
     package struct Replica: Sendable, Hashable {
         package var id: NodeID
         package var directory: DirectoryID?
-        /// Where it listens, if it votes.
+        /// The address, for voters only.
         package var host: String?
         package var port: Int?
-        /// Everything below is held by the replica; `nil` until it has told.
+        /// `nil` until the replica has fetched.
         package var logEndOffset: Offset?
         /// When it last fetched, in milliseconds since 1970; `nil` if this leader has never seen it.
         package var lastFetchTimestamp: Int64?
-        /// When it last held everything that the leader then had, in milliseconds since 1970.
+        /// When it last had the leader's whole log, in milliseconds since 1970.
         package var lastCaughtUpTimestamp: Int64?
     }
 }
 
 extension QuorumDescription.Leading {
-    /// What is wrong with the voter set, each finding with the command that fixes it.
+    /// The problems with the voter set, each with the command that fixes it.
     var problems: [HealthFinding] {
         var problems: [HealthFinding] = []
         for key in directoryMismatches {
@@ -73,13 +73,12 @@ extension QuorumDescription.Leading {
     }
 }
 
-/// What a node knows of the quorum by itself, for the time when no leader speaks for all.
+/// A node's local view of the quorum, for diagnosis when there is no leader.
 package struct QuorumView: Sendable, Hashable {
-    /// The node's role in the state machine's words; "stopped" while it takes no part.
+    /// The name of the Raft role, or "stopped" while the node is not participating.
     package var state: String
     package var epoch: LeaderEpoch
     package var leader: NodeID?
-    /// The last leader that was known.
     package var lastLeader: NodeID?
     package var logEndOffset: Offset
     package var directory: DirectoryID
@@ -87,7 +86,7 @@ package struct QuorumView: Sendable, Hashable {
 
     package struct KnownVoter: Sendable, Hashable {
         package var voter: Voter
-        /// How long ago it was last heard from; `nil` if it was not since the start.
+        /// The time since the last contact; `nil` if there was none since the start.
         package var silence: Duration?
     }
 }

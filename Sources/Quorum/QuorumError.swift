@@ -1,42 +1,41 @@
 package import Essentials
 package import Storage
 
-/// Why the quorum can't do what is asked of it.
+/// An error of the metadata quorum.
 package enum QuorumError: Error, Hashable, Sendable {
     /// This node does not lead that epoch.
     case notLeader(NodeID?, epoch: LeaderEpoch)
     case stopped
-    /// The records of one decision are more than one batch can carry.
+    /// The records of one change exceed the batch size limit.
     case batchTooLarge(bytes: Int, limit: Int)
-    /// The file that says how this node voted makes no sense.
+    /// The `quorum-state` file is unusable.
     case damagedState(path: String, reason: String)
-    /// Records that were on stable storage are not readable any more.
+    /// Durable records are no longer readable.
     case damagedLog(path: String, at: Offset)
-    /// A snapshot is not whole, or its bytes are not what was written.
+    /// A snapshot is incomplete or corrupt.
     case damagedSnapshot(path: String, reason: String)
-    /// The log's older records were removed, and the snapshot that stands for them is not there.
+    /// The log's prefix was removed, and the snapshot that covers it is missing.
     ///
-    /// With a start of 0, there is neither a log nor what a new controller begins with.
+    /// A start of 0 means that both the log and the bootstrap snapshot are missing.
     case missingSnapshot(folder: String, logStart: Offset)
-    /// A file that was to be looked at is no part of a metadata log, or makes no sense.
+    /// A file is not a valid metadata segment or snapshot.
     case unreadable(path: String, reason: String)
-    /// Configuration that contradicts itself.
     case invalidOptions(String)
     case storage(LogError)
-    /// The voters belong to another cluster than this node; says which.
+    /// The voters belong to a different cluster than this node.
     case otherCluster(String)
     /// Committed records of this node contradict the leader's.
     case diverged(String)
     /// The controllers' log is not the one that this broker has followed, or lacks committed records.
     case replacedQuorum(String)
-    /// A change of the voters, or a hand-over, is refused; the code names the kind of reason.
+    /// A voter change or leadership transfer was rejected.
     case refused(ErrorCode, String)
-    /// The time was up, or the leadership ended, before it was known what became of the change.
+    /// The request timed out, or the leadership ended, before its outcome was known.
     case unknownOutcome(String)
 }
 
 extension QuorumError: CustomStringConvertible {
-    /// The ways back for a controller that lost records which it may have acknowledged.
+    /// The recovery advice for a controller that lost records that it may have acknowledged.
     private static let replacement =
         "a controller refetches its metadata from the leader of the others, if "
         + "controller.quorum.bootstrap.servers lists them; if there are no others, restore a backup "
@@ -46,39 +45,39 @@ extension QuorumError: CustomStringConvertible {
         switch self {
         case .notLeader(let leader, let epoch):
             "not the leader of epoch \(epoch); "
-                + (leader.map { "that is \($0)" } ?? "none is known")
+                + (leader.map { "the leader is \($0)" } ?? "the leader is unknown")
         case .stopped: "the quorum node has stopped"
         case .batchTooLarge(let bytes, let limit):
-            "one change of \(bytes) bytes does not fit into a batch of at most \(limit); "
-                + "change less at once"
+            "a change of \(bytes) bytes exceeds the batch size limit of \(limit) bytes; "
+                + "split it into smaller changes"
         case .damagedState(let path, let reason):
-            "\(path) is damaged (\(reason)), so this node can't know how it voted; restore the file, "
-                + "or replace this controller's disk and format it anew"
+            "\(path) is corrupt (\(reason)), so this node's earlier votes are unknown; restore the "
+                + "file, or replace this controller's disk and reformat it"
         case .damagedLog(let path, let offset):
-            "the metadata log in \(path) is damaged at offset \(offset); " + Self.replacement
+            "the metadata log in \(path) is corrupt at offset \(offset); " + Self.replacement
         case .damagedSnapshot(let path, let reason):
-            "\(path) is damaged (\(reason)); " + Self.replacement
+            "\(path) is corrupt (\(reason)); " + Self.replacement
         case .missingSnapshot(let folder, let start) where start == 0:
-            "the metadata log in \(folder) is gone, though this controller took part in elections; "
+            "the metadata log in \(folder) is missing, but this controller took part in elections; "
                 + Self.replacement
         case .missingSnapshot(let folder, let start):
-            "the metadata log in \(folder) begins at offset \(start), and no snapshot there holds what "
-                + "came before; " + Self.replacement
+            "the metadata log in \(folder) starts at offset \(start), and no snapshot covers the "
+                + "earlier records; " + Self.replacement
         case .unreadable(let path, let reason):
             "\(path) can't be read as metadata: \(reason)"
         case .invalidOptions(let reason): reason
         case .otherCluster(let reason): reason
         case .storage(let error): "\(error)"
         case .diverged(let reason):
-            "\(reason). The other controllers were formatted anew or restored from an old copy. Nothing "
-                + "was changed on this one. To go on with its metadata, stop the others, empty their "
-                + "directories, format them again as before, and start all. To give its metadata up, do "
+            "\(reason). The other controllers were reformatted or restored from an old backup. Nothing "
+                + "was changed on this one. To keep its metadata, stop the others, empty their "
+                + "directories, format them again as before, and start all. To discard its metadata, do "
                 + "that with this one instead"
         case .replacedQuorum(let finding):
-            "the controllers lack metadata that was committed: \(finding). They were formatted anew or "
-                + "restored from an old copy, or they belong to another cluster with the same id. "
-                + "Nothing was changed on this broker. Bring the controllers back with the disks that "
-                + "they had. If those are lost for good, run `millrace storage accept-quorum` with "
+            "the controllers lack metadata that was committed: \(finding). They were reformatted or "
+                + "restored from an old backup, or they belong to another cluster with the same id. "
+                + "Nothing was changed on this broker. Restart the controllers on their original "
+                + "disks. If those are permanently lost, run `millrace storage accept-quorum` with "
                 + "this broker's configuration, and start it again"
         case .refused(_, let reason): reason
         case .unknownOutcome(let reason): reason
@@ -87,7 +86,7 @@ extension QuorumError: CustomStringConvertible {
 }
 
 extension QuorumError {
-    /// The name under which a caller hears of it.
+    /// The error code reported to callers.
     package var code: ErrorCode {
         switch self {
         case .notLeader, .stopped: .notController
@@ -104,7 +103,7 @@ extension QuorumError {
 }
 
 extension QuorumError {
-    /// Whether files of the metadata log are damaged or missing, so that a copy has to be fetched again.
+    /// Whether the metadata log or a snapshot is corrupt or missing, and must be refetched.
     var isOfMetadataFiles: Bool {
         switch self {
         case .damagedLog, .damagedSnapshot, .missingSnapshot: true
@@ -116,7 +115,6 @@ extension QuorumError {
 }
 
 extension LogError {
-    /// Whether the log's own bytes are not what was written.
     var isDamage: Bool {
         switch self {
         case .damaged, .corruptBatch, .missingRecords: true

@@ -2,31 +2,30 @@ package import Configuration
 package import Essentials
 package import Storage
 
-/// What a quorum node has to know to start.
+/// The configuration of a quorum node.
 package struct QuorumOptions: Sendable {
     package var clusterID: String
     package var local: NodeID
     package var directory: DirectoryID
-    /// Whether this node may become a voter, and so keeps everything durable; otherwise it observes.
+    /// Whether this node may become a voter, and so syncs its state; otherwise it is always an observer.
     package var isController: Bool
-    /// `controller.quorum.bootstrap.servers`: any controllers, to find the leader by.
+    /// `controller.quorum.bootstrap.servers`: the controllers used to discover the leader.
     package var bootstrapServers: [Endpoint]
-    /// Where others reach this controller; `nil` for a broker, and for a controller without an advertised
-    /// address.
+    /// This controller's advertised address; `nil` if it has none, and on a broker.
     package var listener: Endpoint?
-    /// `metadata.log.dir`: the folder in which the metadata log lies.
+    /// `metadata.log.dir`.
     package var directoryPath: String
     package var electionTimeout = NodeConfiguration.defaults.quorumElectionTimeout
     package var fetchTimeout = NodeConfiguration.defaults.quorumFetchTimeout
-    /// The most bytes a fetch of the log answers.
+    /// The most record bytes in one fetch response.
     package var maxFetchBytes = 4 << 20
-    /// The most bytes of a snapshot in one answer; a node asks for no more, and gives no more.
+    /// The most snapshot bytes that this node requests or serves in one response.
     package var snapshotChunkBytes = 1 << 20
     /// `metadata.log.max.record.bytes.between.snapshots`.
     package var snapshotBytes = NodeConfiguration.defaults.metadataSnapshotBytes
     /// `metadata.log.max.snapshot.interval.ms`; zero for no limit.
     package var snapshotInterval = NodeConfiguration.defaults.metadataSnapshotInterval
-    /// The levels of metadata records that this release writes and reads.
+    /// The metadata levels that this release supports.
     package var metadataLevels: ClosedRange<Int32> = 1...1
 
     package init(

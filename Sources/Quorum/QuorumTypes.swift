@@ -1,7 +1,7 @@
 package import Essentials
 package import Raft
 
-/// One atomic batch of the metadata log, committed.
+/// One committed, atomic batch of the metadata log.
 package struct CommittedBatch: Sendable {
     package var baseOffset: Offset
     /// The offset after the batch's last record.
@@ -9,34 +9,34 @@ package struct CommittedBatch: Sendable {
     package var epoch: LeaderEpoch
     /// When the leader appended it, in milliseconds since 1970.
     package var appendTimestamp: Int64
-    /// The checksum that the batch carries, of everything that it holds.
+    /// The batch's CRC.
     package var checksum: UInt32 = 0
-    /// Empty for the quorum's own control batches, which only take up offsets.
+    /// Empty for control batches.
     package var records: [[UInt8]]
 }
 
-/// Who applies the metadata log; called on the quorum's event loop only.
+/// The state machine that applies the metadata log; called on the quorum's event loop only.
 package protocol QuorumListener: AnyObject {
-    /// The next committed batch: each once, in order.
+    /// Delivers each committed batch once, in order.
     func committed(_ batch: CommittedBatch)
-    /// The leader is now this one, or is not known.
+    /// The leader has changed; `nil` if it is unknown.
     func leaderChanged(_ leader: NodeID?, epoch: LeaderEpoch)
-    /// This node leads, and everything before its epoch is committed and was handed out.
+    /// This node leads, and all batches before its epoch are committed and delivered.
     func startedLeading(epoch: LeaderEpoch)
-    /// This node leads no more: what it proposed and was not told to be committed may be lost.
+    /// This node no longer leads; its undelivered proposals may be lost.
     func stoppedLeading(epoch: LeaderEpoch)
-    /// The voter set in force is another one; it may not be committed yet.
+    /// The voter set has changed; the change may not be committed yet.
     func votersChanged(_ voters: [Voter])
-    /// What to write as a snapshot of everything handed out so far; `nil` if nothing should be now.
+    /// Returns the source for a snapshot of all delivered batches; `nil` to take none now.
     func snapshot() -> QuorumSnapshotSource?
-    /// Begins to replace everything handed out before by a snapshot's state.
+    /// Starts to replace the delivered state with a snapshot.
     ///
-    /// What it returns runs off the event loop, reads all records, and returns what installs them,
-    /// on the loop; nothing else is handed out until then. It throws when a record makes no sense.
+    /// The returned loader runs off the event loop, reads all records, and throws if one is invalid. Nothing else is
+    /// delivered until its result is installed.
     func load(_ id: SnapshotID) -> QuorumSnapshotLoader
 }
 
-/// Reads a snapshot off the event loop, and returns what installs its state on the loop.
+/// Reads a snapshot off the event loop, and returns a closure that installs its state on the loop.
 package typealias QuorumSnapshotLoader =
     @Sendable (_ reader: inout SnapshotReader) throws -> @Sendable () -> Void
 
@@ -46,7 +46,7 @@ package struct QuorumSnapshotSource: Sendable {
     package var endOffset: Offset
     /// When the leader appended that batch, in milliseconds since 1970.
     package var appendTimestamp: Int64
-    /// Hands over each encoded metadata record, in an order that loads; runs off the event loop.
+    /// Writes each encoded metadata record, in load order; runs off the event loop.
     package var records: @Sendable (_ write: ([UInt8]) throws -> Void) throws -> Void
 
     package init(

@@ -1,42 +1,42 @@
-/// Safety rules that tests can switch off, to show that the simulator notices.
+/// Safety rules that tests can disable to prove that the simulator detects the violation.
 ///
-/// Only debug builds, which is to say tests, have the switch: `RaftConfig.brokenRule`.
+/// Only debug builds have the switch, `RaftConfig.brokenRule`.
 package enum BrokenRule: String, Sendable, CaseIterable {
-    /// A vote leaves before it is durable.
+    /// A vote is sent before it is durable.
     case voteBeforeDurable
     /// A second candidate gets a vote in the same epoch.
     case voteTwice
     /// The candidate's log is not compared.
     case voteForAnyLog
-    /// One voter less than a majority elects.
+    /// A candidate wins with one vote less than a majority.
     case electByMinority
-    /// One voter less than a majority commits.
+    /// Records commit with one voter less than a majority.
     case commitByMinority
     /// Records of older epochs are committed by counting alone (Raft, figure 8).
     case commitOldEpochs
     /// The leader counts its records before they are durable.
     case countBeforeDurable
-    /// A follower says that it holds records before they are durable.
+    /// A follower acknowledges records before they are durable.
     case fetchBeforeDurable
-    /// A leader goes on leading its epoch after a restart.
+    /// A leader resumes leading its epoch after a restart.
     case leadAfterRestart
     /// A leader does not compare the epochs of a follower's log.
     case ignoreDivergence
     /// Observers count as voters for commits.
     case countObservers
-    /// A leader takes fetches of other epochs than its own.
+    /// A leader accepts fetches from other epochs.
     case acceptStaleFetch
-    /// A leader never resigns for want of a majority.
+    /// A leader never resigns when it loses its majority.
     case leadWithoutMajority
-    /// Campaigns start without pre-votes.
+    /// Elections start without a pre-vote round.
     case skipPreVote
-    /// A vote is given and forgotten by the next crash.
+    /// A vote is granted but not persisted.
     case voteNotPersisted
-    /// A pre-vote is written down like a vote.
+    /// A pre-vote is recorded as a vote.
     case preVoteCastsVote
-    /// A replica votes under the id of a voter whose disk was another one.
+    /// A replica votes in place of a voter with the same node id and another directory id.
     case voteForOtherDirectory
-    /// A follower keeps what its leader does not have.
+    /// A follower keeps records that diverge from the leader's log.
     case truncationIgnored
     /// The voter set changes again before the last change is committed.
     case twoVoterChangesAtOnce
@@ -44,18 +44,18 @@ package enum BrokenRule: String, Sendable, CaseIterable {
     case changeBeforeEpochCommitted
     /// A voter set stays in force though its record was truncated.
     case ignoreVoterTruncation
-    /// The voters before an uncommitted change commit it.
+    /// The previous voter set commits a voter change.
     case countRemovedVoter
     /// A leader outside the voter set counts its own records.
     case leaderCountsItselfAfterRemoval
-    /// An installed snapshot's epoch is not taken for that of the log before its start.
+    /// An installed snapshot does not set the epoch before the log start.
     case snapshotWithoutEpoch
-    /// Snapshots may hold what is not committed, and take the place of the log.
+    /// Snapshots may include uncommitted records and replace the log.
     case snapshotAboveHighWatermark
-    /// A voter whose disk was emptied votes as in a new cluster.
+    /// A voter with a wiped disk votes as if the cluster were new.
     case voteWithoutPast
-    /// A voter that lost the end of its log votes by what is left.
+    /// A voter that lost the tail of its log compares candidates only with the remainder.
     case forgetAcknowledgedRecords
-    /// A read is answered without asking whether another leader was elected.
+    /// A read is served without confirming the leadership.
     case readWithoutConfirmation
 }

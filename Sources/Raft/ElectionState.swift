@@ -1,13 +1,12 @@
 package import Essentials
 
-/// What a replica must never forget: its epoch, and whom it voted for in it.
+/// A replica's persistent election state: its epoch and its vote in that epoch.
 ///
-/// It is durable before anything that follows from it leaves the node. The leader is kept as well,
-/// so that a restarted follower goes straight back to its leader and a restarted leader knows that
-/// it must not lead this epoch again.
+/// R2: the state is durable before any message that depends on it is sent. The leader is stored too, so that a
+/// restarted follower returns to its leader and a restarted leader knows that it must not lead this epoch again (R6).
 package struct ElectionState: Hashable, Sendable {
     package var epoch: LeaderEpoch
-    /// The one candidate this replica granted its vote in `epoch`; itself when it campaigned.
+    /// The only candidate that this replica voted for in `epoch`, possibly itself.
     package var votedFor: ReplicaKey?
     /// The leader of `epoch`, once known.
     package var leader: NodeID?
@@ -23,31 +22,29 @@ package struct ElectionState: Hashable, Sendable {
         self.past = past
     }
 
-    /// For a replica that never votes, and so has nothing to remember.
+    /// The initial state of a replica that never votes.
     package static let initial = ElectionState(epoch: 0)
-    /// For a voter whose disk says nothing of its votes.
+    /// The state of a voter whose disk has no record of its votes.
     package static let unknown = ElectionState(epoch: 0, past: .unknown)
 
-    /// For a replica that can't know how it voted in `epoch`: its vote there counts as spent.
+    /// Returns the state of a replica whose vote in `epoch` is unknown, and therefore counts as cast.
     ///
-    /// The vote is noted for an id that no candidate has.
+    /// The vote is recorded for an id that no candidate has.
     package static func voteSpent(
         in epoch: LeaderEpoch, past: VoterPast = .known
     ) -> ElectionState {
         ElectionState(epoch: epoch, votedFor: ReplicaKey(id: NodeID(-1)), past: past)
     }
 
-    /// The largest epoch accepted from outside; it leaves room to count on without overflow.
+    /// The largest epoch accepted from a peer; it can be incremented without overflow.
     package static let maxEpoch = LeaderEpoch(.max - 1)
 
-    /// How far above its own epoch a message may take a voter.
+    /// The most that one message may raise a voter's epoch.
     ///
-    /// Elections don't get that far while the voter is away, and no single message can use up all epochs.
+    /// Real elections never advance this far while a voter is down, and no single message can exhaust the epochs.
     package static let maxEpochJump: Int32 = 1 << 20
 
-    /// Whether a voter in this state may enter `epoch`.
-    ///
-    /// A voter that has not been in any epoch yet has none to compare with.
+    /// Whether a voter in this state may enter `epoch`; a voter in epoch 0 accepts any jump.
     func canReach(_ epoch: LeaderEpoch) -> Bool {
         guard epoch <= Self.maxEpoch else { return false }
         return self.epoch <= 0 || epoch.rawValue <= self.epoch.rawValue

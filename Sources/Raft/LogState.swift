@@ -1,6 +1,6 @@
 package import Essentials
 
-/// The largest epoch of a log that is not above the one asked for, and where its records end.
+/// A log's largest epoch that is not above the requested one, and its end offset.
 package struct EpochEnd: Hashable, Sendable {
     package var epoch: LeaderEpoch
     /// Exclusive: where the next epoch starts, or the log ends.
@@ -12,7 +12,7 @@ package struct EpochEnd: Hashable, Sendable {
     }
 }
 
-/// Where an epoch's records start in a log.
+/// The start offset of an epoch in a log.
 package struct EpochStart: Hashable, Sendable {
     package var epoch: LeaderEpoch
     package var startOffset: Offset
@@ -23,13 +23,13 @@ package struct EpochStart: Hashable, Sendable {
     }
 }
 
-/// One record batch as the state machine knows it; the bytes stay with the driver.
+/// The metadata of one record batch; the driver keeps the bytes.
 package struct BatchSpan: Hashable, Sendable {
     package var baseOffset: Offset
     /// Inclusive.
     package var lastOffset: Offset
     package var epoch: LeaderEpoch
-    /// The voter set that the batch holds, if it is a control batch with one.
+    /// The voter set in the batch, if it is a voters control batch.
     package var voters: VoterSet?
 
     package init(
@@ -42,27 +42,27 @@ package struct BatchSpan: Hashable, Sendable {
     }
 }
 
-/// The shape of a replica's log: its ends, and where each epoch starts.
+/// A summary of a replica's log: its start and end offsets, and the start of each epoch.
 ///
-/// Two logs that agree on an offset and its epoch agree on everything before it (Raft's log
-/// matching), so this is all that is needed to compare them.
+/// R5: two logs that agree on an offset and its epoch are identical up to it (log matching), so this is enough to
+/// compare them.
 package struct LogState: Hashable, Sendable {
-    /// The first offset still kept.
+    /// The log start offset.
     package private(set) var startOffset: Offset
-    /// The epoch of the record before `startOffset`; none while nothing was ever removed.
+    /// The epoch of the record before `startOffset`; `none` if no prefix was ever removed.
     package private(set) var epochBeforeStart: LeaderEpoch
-    /// Where the next record goes.
+    /// The log end offset.
     package private(set) var endOffset: Offset
     /// Everything below is on stable storage; at most `endOffset`.
     package private(set) var durableEnd: Offset
-    /// Rises in epoch and in offset; every start is in `startOffset ..< endOffset`.
+    /// Strictly increasing in epoch and offset; every start is in `startOffset ..< endOffset`.
     package private(set) var epochs: [EpochStart]
-    /// How often the log was truncated or reset; tells a late durability report from a current one.
+    /// The number of truncations and resets, used to detect stale durability reports.
     package private(set) var truncations = 0
 
-    /// A log as found on disk; all of it is durable.
+    /// Describes a fully durable log as found on disk.
     ///
-    /// `nil` unless `epochs` rises in epoch and offset within the log and covers its start.
+    /// Returns `nil` unless `epochs` increases in epoch and offset, lies within the log and covers its start.
     package init?(
         startOffset: Offset, epochBeforeStart: LeaderEpoch = .none, endOffset: Offset,
         epochs: [EpochStart]
@@ -90,7 +90,7 @@ package struct LogState: Hashable, Sendable {
 
     /// The largest epoch not above `epoch`, and where it ends (KIP-101, KIP-279).
     package func end(of epoch: LeaderEpoch) -> EpochEnd {
-        // The first entry above `epoch`, by bisection.
+        // Binary search for the first entry above `epoch`.
         var low = 0
         var high = epochs.count
         while low < high {
@@ -106,13 +106,12 @@ package struct LogState: Hashable, Sendable {
         return EpochEnd(epoch: epochs[low - 1].epoch, endOffset: endOffset)
     }
 
-    /// Whether the records are gone that would tell where a log that ends in `epoch` parts from this one.
+    /// Whether the records needed to find the divergence from a log that ends in `epoch` were removed.
     func hasForgotten(_ epoch: LeaderEpoch) -> Bool {
         startOffset > 0 && end(of: epoch).epoch == .none
     }
 
-    /// Whether the snapshot's last record is or was in this log, so that the snapshot stands only for
-    /// records that the log had.
+    /// Whether the snapshot's last record is or was in this log, so that the snapshot is a prefix of it.
     func holds(_ id: SnapshotID) -> Bool {
         guard id.endOffset >= startOffset, id.endOffset <= endOffset else { return false }
         return id.endOffset == 0 || epoch(before: id.endOffset) == id.epoch
@@ -123,12 +122,12 @@ package struct LogState: Hashable, Sendable {
         epochs.last { $0.startOffset < offset }?.epoch ?? epochBeforeStart
     }
 
-    /// Whether a log that ends like this holds everything that this one may hold, by Raft's comparison.
+    /// Whether a log with this end is at least as up to date as this one (Raft, section 5.4.1).
     func isCovered(byLogEndingAt endOffset: Offset, epoch: LeaderEpoch) -> Bool {
         (epoch, endOffset) >= (lastEpoch, self.endOffset)
     }
 
-    /// Whether this log holds everything that one ending like this may hold.
+    /// Whether this log is at least as up to date as a log with this end.
     package func isCovering(endOffset: Offset, epoch: LeaderEpoch) -> Bool {
         (lastEpoch, self.endOffset) >= (epoch, endOffset)
     }
@@ -152,7 +151,7 @@ package struct LogState: Hashable, Sendable {
         truncations += 1
     }
 
-    /// Drops everything; the log goes on where a snapshot, which is durable, ends.
+    /// Discards all records; the log restarts at the end of a durable snapshot.
     mutating func reset(to offset: Offset, epochBefore: LeaderEpoch) {
         startOffset = offset
         endOffset = offset
@@ -174,7 +173,7 @@ package struct LogState: Hashable, Sendable {
         startOffset = offset
     }
 
-    /// Takes from a snapshot that ends at the log's start what the epoch before the start was.
+    /// Sets `epochBeforeStart` from a snapshot that ends at the log start offset.
     mutating func noteEpochBeforeStart(_ id: SnapshotID) {
         guard id.endOffset == startOffset, startOffset > 0, epochBeforeStart == .none,
             id.epoch <= epochs.first?.epoch ?? id.epoch
@@ -186,7 +185,7 @@ package struct LogState: Hashable, Sendable {
         durableEnd = max(durableEnd, min(offset, endOffset))
     }
 
-    /// Whether the rules stated on the fields hold.
+    /// Whether the invariants documented on the fields hold.
     package var isValid: Bool {
         guard startOffset >= 0, startOffset <= endOffset, durableEnd <= endOffset else {
             return false

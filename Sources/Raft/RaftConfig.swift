@@ -1,39 +1,36 @@
-/// The timings of the quorum.
+/// The quorum's timeouts and limits.
 ///
-/// They have to be the same on every voter: one with shorter timeouts would always campaign first.
+/// All voters must use the same timeouts: a voter with shorter ones would always campaign first.
 package struct RaftConfig: Sendable, Hashable {
     /// An election round lasts a random time between this and twice this.
     package var electionTimeout: Duration = .seconds(1)
-    /// A follower that has fetched nothing for this long, and up to an eighth of the election timeout
-    /// more, looks for a new leader.
+    /// The time without a successful fetch after which a follower looks for a new leader.
     ///
-    /// A leader that a majority has not fetched from for one and a half times this long resigns.
+    /// Up to an eighth of the election timeout is added as jitter.
     package var fetchTimeout: Duration = .seconds(2)
-    /// The longest a leader holds a fetch that has nothing to answer yet.
+    /// The longest time that a leader parks a fetch when it has nothing to return.
     package var maxFetchWait: Duration = .milliseconds(500)
-    /// A request without an answer is sent again after this long: longer than `maxFetchWait`.
+    /// The time after which a request without a response is resent; longer than `maxFetchWait`.
     package var requestTimeout: Duration = .seconds(1)
-    /// The wait after a request failed; up to half of it is added at random.
+    /// The delay after a failed request, plus up to 50 % jitter.
     package var retryBackoff: Duration = .milliseconds(40)
-    /// A voter that lost its connection to the leader asks for pre-votes after a random time in
-    /// this range, unless a fetch succeeds before.
+    /// The range of the random delay between losing the connection to the leader and starting a pre-vote.
     package var connectionLostDelay: ClosedRange<Duration> =
         .milliseconds(20) ... .milliseconds(100)
-    /// How long an observer waits at first for an answer, from a replica that it asks who leads or from
-    /// the leader itself; doubled with each one that does not answer, up to `requestTimeout`.
+    /// An observer's initial timeout for leader discovery and for its first fetch from a leader.
+    ///
+    /// Doubles after each timeout, up to `requestTimeout`.
     package var firstContactPatience: Duration = .milliseconds(150)
-    /// An observer that has not fetched for this long is forgotten.
+    /// The time without a fetch after which the leader forgets an observer.
     package var observerTimeout: Duration = .seconds(300)
-    /// Observers beyond this many are served, but not remembered and never made to wait.
+    /// Observers beyond this limit are served, but not tracked, and their fetches are never parked.
     package var maxObservers = 4096
-    /// Answers that may wait for the election state to become durable.
+    /// The most responses that may wait for the election state to become durable.
     package var maxHeldAnswers = 1024
 
-    /// Whether this replica makes everything durable before it fetches on.
-    ///
-    /// Every replica must that may become a voter. A replica that does not has no vote.
+    /// Whether this replica syncs its log before each fetch; only such a replica can vote.
     package var isDurable = true
-    /// The most bytes of a snapshot that one answer holds.
+    /// The most snapshot bytes in one response.
     package var maxSnapshotChunkBytes: Int32 = 1 << 20
 
     #if DEBUG
@@ -42,10 +39,10 @@ package struct RaftConfig: Sendable, Hashable {
 
     package init() {}
 
-    /// A leader that a majority has not fetched from for this long resigns.
+    /// The time without fetches from a majority after which a leader resigns (R13).
     package var checkQuorumTimeout: Duration { fetchTimeout * 3 / 2 }
 
-    /// What makes these timings unusable, if anything does.
+    /// Why this configuration is invalid; `nil` if it is valid.
     package var problem: String? {
         if electionTimeout <= .zero || fetchTimeout <= .zero || retryBackoff <= .zero {
             return "election timeout, fetch timeout and retry backoff must be above zero"

@@ -1,6 +1,6 @@
 package import Essentials
 
-/// What one replica asks of another.
+/// A request from one replica to another.
 package enum RaftRequest: Hashable, Sendable {
     case vote(VoteRequest)
     case beginQuorumEpoch(BeginQuorumEpochRequest)
@@ -16,7 +16,7 @@ package enum RaftResponse: Hashable, Sendable {
     case fetch(FetchResponse)
     case fetchSnapshot(FetchSnapshotResponse)
 
-    /// The epoch that the answering replica is in.
+    /// The responder's epoch.
     package var epoch: LeaderEpoch {
         switch self {
         case .vote(let response): response.epoch
@@ -26,7 +26,7 @@ package enum RaftResponse: Hashable, Sendable {
         }
     }
 
-    /// The leader of that epoch, as far as the answering replica knows.
+    /// The leader of that epoch, if the responder knows it.
     package var leader: NodeID? {
         switch self {
         case .vote(let response): response.leader
@@ -37,18 +37,18 @@ package enum RaftResponse: Hashable, Sendable {
     }
 }
 
-/// Asks for a vote in `epoch` or, as a pre-vote, whether one would be granted (KIP-996).
+/// Requests a vote in `epoch` or, as a pre-vote, asks whether one would be granted (KIP-996).
 package struct VoteRequest: Hashable, Sendable {
     package var candidate: ReplicaKey
-    /// The epoch that the candidate campaigns in; for a pre-vote the epoch that it is in now.
+    /// The epoch of the election; for a pre-vote, the candidate's current epoch.
     package var epoch: LeaderEpoch
     package var lastEpoch: LeaderEpoch
     /// The candidate's log end offset.
     package var endOffset: Offset
     package var isPreVote: Bool
-    /// The voter that is asked; another disk under its id has no vote.
+    /// The addressed voter; another directory with the same node id has no vote.
     package var voter: ReplicaKey
-    /// Whether the candidate knows its past; `nil` from a release that does not say.
+    /// Whether the candidate's state is intact (see `VoterIntegrity`); `nil` from an older release.
     package var hasPast: Bool?
 
     package init(
@@ -69,9 +69,9 @@ package struct VoteResponse: Hashable, Sendable {
     package var epoch: LeaderEpoch
     package var leader: NodeID?
     package var isGranted: Bool
-    /// Whether the voter knows its past; `nil` from a release that does not say.
+    /// Whether the voter's state is intact; `nil` from an older release.
     package var hasPast: Bool?
-    /// Where the voter's log ends.
+    /// The voter's last epoch and log end offset.
     package var logEnd: EpochEnd
 
     package init(
@@ -86,15 +86,14 @@ package struct VoteResponse: Hashable, Sendable {
     }
 }
 
-/// A leader tells the voters that it leads: when it is new, and whenever it has to be sure that it
-/// still does.
+/// Announces a leader to a voter: after an election, and whenever the leader must confirm its leadership.
 package struct BeginQuorumEpochRequest: Hashable, Sendable {
     package var leader: NodeID
     package var epoch: LeaderEpoch
-    /// The voter that is told.
+    /// The addressed voter.
     ///
-    /// A new disk under its id may have forgotten a vote for somebody else, so that its answer
-    /// proves nothing.
+    /// A new directory with the same node id may have lost a vote for another candidate, so its response proves
+    /// nothing.
     package var voter: ReplicaKey
 
     package init(leader: NodeID, epoch: LeaderEpoch, voter: ReplicaKey) {
@@ -104,11 +103,11 @@ package struct BeginQuorumEpochRequest: Hashable, Sendable {
     }
 }
 
-/// A leader that steps down tells the voters, so that they need not wait to find out.
+/// Announces that a leader has resigned, so that the voters need not wait for a timeout.
 package struct EndQuorumEpochRequest: Hashable, Sendable {
     package var leader: NodeID
     package var epoch: LeaderEpoch
-    /// The order in which voters should campaign: those with most of the log first.
+    /// The order in which voters should campaign, longest log first.
     package var preferredSuccessors: [NodeID]
 
     package init(leader: NodeID, epoch: LeaderEpoch, preferredSuccessors: [NodeID]) {
@@ -118,7 +117,7 @@ package struct EndQuorumEpochRequest: Hashable, Sendable {
     }
 }
 
-/// What the answering replica knows of the epoch.
+/// The responder's epoch and leader.
 package struct EpochResponse: Hashable, Sendable {
     package var epoch: LeaderEpoch
     package var leader: NodeID?
@@ -129,21 +128,20 @@ package struct EpochResponse: Hashable, Sendable {
     }
 }
 
-/// Asks the leader for what follows `fetchOffset`, and says that everything below is held.
+/// Requests the records from `fetchOffset` on, and acknowledges all records below it.
 ///
-/// A voter sends it only when everything below is durable: the leader counts it for commits.
+/// R9: the leader counts the offset for commits, so a voter sends it only when those records are durable.
 package struct FetchRequest: Hashable, Sendable {
     package var replica: ReplicaKey
     package var epoch: LeaderEpoch
     package var fetchOffset: Offset
     /// The epoch of the record before `fetchOffset`.
     package var lastFetchedEpoch: LeaderEpoch
-    /// The one that the replica knows: the leader answers as soon as it has a newer one, even without
-    /// records (KIP-1166).
+    /// The replica's high watermark; the leader responds as soon as it has a higher one (KIP-1166).
     package var highWatermark: Offset?
-    /// How long the leader may wait for something to answer; it may answer sooner.
+    /// The longest time that the leader may park the fetch.
     package var maxWait: Duration
-    /// Whether everything below `fetchOffset` is on stable storage, and votes would be, too.
+    /// Whether the replica keeps its votes, and all records below `fetchOffset`, on stable storage.
     package var isDurable: Bool
 
     package init(
@@ -163,17 +161,17 @@ package struct FetchRequest: Hashable, Sendable {
 
 package struct FetchResponse: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
-        /// Consecutive batches from the fetch offset on; perhaps none.
+        /// Zero or more consecutive batches, starting at the fetch offset.
         case records([BatchSpan], highWatermark: Offset?, logStartOffset: Offset)
         /// The replica's log is not a prefix of the leader's: it must truncate to this.
         case diverging(EpochEnd)
-        /// The records asked for, or those that tell where the logs part, are gone: the replica
-        /// must fetch this snapshot, and go on from its end.
+        /// The requested records, or those needed to find the divergence, were removed: the replica must fetch this
+        /// snapshot and resume from its end.
         case snapshot(SnapshotID)
         case notLeader
-        /// The request's epoch is over.
+        /// The request's epoch is older than the responder's.
         case fencedEpoch
-        /// The request's epoch is newer than the answering replica's.
+        /// The request's epoch is newer than the responder's.
         case unknownEpoch
         /// Below the log start.
         case offsetOutOfRange
@@ -192,12 +190,12 @@ package struct FetchResponse: Hashable, Sendable {
     }
 }
 
-/// Asks the leader for the bytes of a snapshot from `position` on.
+/// Requests the bytes of a snapshot from `position` on.
 package struct FetchSnapshotRequest: Hashable, Sendable {
     package var replica: ReplicaKey
     package var epoch: LeaderEpoch
     package var snapshot: SnapshotID
-    /// In bytes from the snapshot's start: so many are held already.
+    /// The number of bytes that the replica already has.
     package var position: Int64
 
     package init(
@@ -212,15 +210,15 @@ package struct FetchSnapshotRequest: Hashable, Sendable {
 
 package struct FetchSnapshotResponse: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
-        /// `count` bytes from `position` on, of `size` in all.
+        /// `count` bytes from `position` on, of a snapshot of `size` bytes.
         case chunk(position: Int64, count: Int64, size: Int64)
-        /// A newer snapshot has taken its place; the next fetch of the log names that.
+        /// A newer snapshot has replaced it; the next fetch response names that one.
         case notFound
         case positionOutOfRange
         case notLeader
-        /// The request's epoch is over.
+        /// The request's epoch is older than the responder's.
         case fencedEpoch
-        /// The request's epoch is newer than the answering replica's.
+        /// The request's epoch is newer than the responder's.
         case unknownEpoch
         /// The snapshot could not be read.
         case unavailable
@@ -237,7 +235,7 @@ package struct FetchSnapshotResponse: Hashable, Sendable {
     }
 }
 
-/// Names one request a replica sent; never used twice by one run of it.
+/// Identifies an outbound request; unique within one `RaftNode` instance.
 package struct RequestID: RawRepresentable, Hashable, Sendable {
     package var rawValue: UInt64
 
@@ -246,7 +244,7 @@ package struct RequestID: RawRepresentable, Hashable, Sendable {
     }
 }
 
-/// Names one request a replica received and has to answer; chosen by the driver.
+/// Identifies an inbound request that needs a response; chosen by the driver.
 package struct RequestToken: RawRepresentable, Hashable, Sendable {
     package var rawValue: UInt64
 

@@ -1,8 +1,8 @@
 import Essentials
 
-/// What only a leader can do: hand its leadership over, and say what is committed right now.
+/// Leadership transfer and linearizable reads.
 extension RaftNode {
-    // MARK: - Handing over
+    // MARK: - Leadership transfer
 
     mutating func transfer(
         to successor: NodeID?, _ token: RequestToken, _ now: MonotonicTime
@@ -31,7 +31,7 @@ extension RaftNode {
         effects.append(.transferred(token, outcome))
     }
 
-    /// Of the voters heard from of late, the one with most of the log.
+    /// Returns the voter with the longest log, preferring those that fetched recently.
     private func bestSuccessor(_ leader: Leader, _ now: MonotonicTime) -> NodeID? {
         let recent = leader.voters.filter { isRecent($0.value, now) }
         let candidates = recent.isEmpty ? leader.voters : recent
@@ -44,9 +44,9 @@ extension RaftNode {
         progress.lastFetch.map { now <= $0 + config.fetchTimeout } ?? false
     }
 
-    /// Resigns once the successor holds everything, or gives up waiting for that.
+    /// Resigns once the successor has the whole log, or aborts the transfer at its deadline.
     ///
-    /// Returns whether anything changed.
+    /// Returns whether the state changed.
     mutating func passTransfer(_ leader: Leader, _ now: MonotonicTime) -> Bool {
         guard let transfer = leader.transfer else { return false }
         let progress = leader.voters[transfer.successor]
@@ -68,7 +68,7 @@ extension RaftNode {
 
     // MARK: - Reading
 
-    /// A leader that knows what is committed asks a majority whether it still leads.
+    /// Queues a read until a majority confirms the leadership; the leader must know its high watermark.
     mutating func read(_ token: RequestToken, _ now: MonotonicTime) {
         guard case .leader(var leader) = role, leader.highWatermark != nil,
             leader.waitingReads.count < config.maxHeldAnswers
@@ -84,8 +84,7 @@ extension RaftNode {
         role = .leader(leader)
     }
 
-    /// Starts a round for the reads that wait: a question that was sent before they came proves
-    /// nothing for them.
+    /// Starts a confirmation round for the waiting reads; requests sent before they arrived prove nothing.
     mutating func beginReadRound(_ leader: inout Leader, _ now: MonotonicTime) {
         guard leader.readRound == nil, !leader.waitingReads.isEmpty else { return }
         let round = ReadRound(
@@ -98,7 +97,7 @@ extension RaftNode {
         finishReadRound(&leader)
     }
 
-    /// Refuses the reads of a round that no majority has answered; returns whether there was one.
+    /// Fails the reads of a round that has timed out; returns whether there was one.
     mutating func passReadRound(_ leader: Leader, _ now: MonotonicTime) -> Bool {
         guard let round = leader.readRound, now >= round.deadline else { return false }
         effects += round.tokens.map { .readRefused($0) }
@@ -116,9 +115,9 @@ extension RaftNode {
         effects += round.tokens.map { .readConfirmed($0) }
     }
 
-    /// Counts the answer for the reads that wait for it; returns whether it is one of theirs.
+    /// Counts a response for the current read round; returns whether it belongs to that round.
     ///
-    /// A voter that is still in our epoch when it answers has elected nobody since.
+    /// A voter that responds in this epoch has not voted for a later leader.
     mutating func confirm(
         _ response: EpochResponse, to id: RequestID, _ now: MonotonicTime
     ) -> Bool {

@@ -5,8 +5,8 @@ extension RaftNode {
     mutating func handleFetchResponse(
         _ response: FetchResponse, to id: RequestID, _ now: MonotonicTime
     ) {
-        // Only the answer to the last request counts, and only in the epoch in which that was sent. What
-        // a late answer says of a newer epoch is true all the same.
+        // Only the response to the latest request counts, and only in that request's epoch. A newer epoch is valid even
+        // in a stale response.
         observe(epoch: response.epoch, leader: response.leader, now)
         switch role {
         case .follower(let follower):
@@ -18,16 +18,16 @@ extension RaftNode {
             handle(response, follower, now)
         case .unattached(var unattached):
             guard unattached.search.outstanding == id else { return }
-            // A leader in the response would have made us its follower.
+            // The response names no leader, or this replica would be a follower by now.
             unattached.search = .due(now + randomBackoff())
             role = .unattached(unattached)
         case .prospective(var campaign):
-            // One bootstrap server is asked in each round.
+            // Each round queries one bootstrap server.
             guard campaign.search.outstanding == id else { return }
             campaign.search = .done
             role = .prospective(campaign)
         case .resigned, .candidate, .leader:
-            // The answer is late: this replica no longer waits for that leader.
+            // The response is stale: this replica no longer follows that leader.
             break
         }
     }
@@ -56,12 +56,12 @@ extension RaftNode {
         case .notLeader:
             noteNotLeader(response.leader, now)
         case .fencedEpoch, .unknownEpoch, .offsetOutOfRange, .unavailable:
-            // The request is repeated after the backoff. If none succeeds, the fetch timeout ends that.
+            // Retry after the backoff, until the fetch timeout expires.
             break
         }
     }
 
-    /// The leader of this epoch says that it does not lead: it resigned or restarted.
+    /// Handles a not-leader response from this epoch's leader, which has resigned or restarted.
     mutating func noteNotLeader(_ leader: NodeID?, _ now: MonotonicTime) {
         guard case .follower(var follower) = role, leader == nil, follower.health != .resigned
         else { return }
@@ -91,7 +91,7 @@ extension RaftNode {
         if voterSet != oldVoters { adoptVoters(now) }
     }
 
-    /// Whether the batches continue our log, in epochs that never fall and have begun.
+    /// Whether the batches continue the log, with non-decreasing epochs no newer than the current one.
     private func isAppendable(_ batches: [BatchSpan]) -> Bool {
         var end = log.endOffset
         var epoch = max(log.lastEpoch, 0)
@@ -105,7 +105,7 @@ extension RaftNode {
         return true
     }
 
-    /// Cuts off what the leader does not have, as far as one answer tells (KIP-595).
+    /// Truncates the diverging suffix, as far as one response identifies it (KIP-595).
     private mutating func truncate(
         by leaderEnd: EpochEnd, _ follower: Follower, _ now: MonotonicTime
     ) {
@@ -113,10 +113,10 @@ extension RaftNode {
         let target =
             ownEnd.epoch == leaderEnd.epoch
             ? min(ownEnd.endOffset, leaderEnd.endOffset) : ownEnd.endOffset
-        // An answer that would not shorten the log is wrong, and a follower that accepted it would get
-        // the same one for ever.
+        // A response that would not shorten the log is invalid; accepting it would repeat the same fetch forever.
         guard target < log.endOffset else { return }
-        // Whatever was removed at the log's start was committed.
+        // R10: never truncate below a known high watermark; halt instead. Records below the log start offset were
+        // committed too.
         let committed = max(highWatermark ?? 0, log.startOffset)
         guard target >= committed, leaderEnd.epoch >= log.epochBeforeStart else {
             halt(
@@ -128,8 +128,7 @@ extension RaftNode {
         guard !breaks(.truncationIgnored) else { return }
         log.truncate(to: target)
         if lostEnd != nil {
-            // Records that were left are not in the leader's log, so the lost ones behind them are not
-            // either.
+            // The surviving records diverge from the leader's log, so the lost records after them do too.
             lostEnd = nil
             if !isIncomplete { effects.append(.recovered) }
         }

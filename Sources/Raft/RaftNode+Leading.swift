@@ -27,7 +27,7 @@ extension RaftNode {
         }
         let outcome = objection(to: request)
         recordFetch(request, isValid: outcome == nil, in: &leader, now)
-        // One fetch of each replica waits. An older one was given up by its sender, or repeated by the
+        // At most one fetch per replica is parked. An older one was abandoned by its sender or duplicated by the
         // network.
         if let older = leader.parked.removeValue(forKey: request.replica) {
             answerFetch(older.token, from: older.fetchOffset, below: older.fetchOffset, leader)
@@ -50,17 +50,17 @@ extension RaftNode {
         advanceLeaderHighWatermark()
     }
 
-    /// What the replica must do before it can have what it asks for, if anything.
+    /// Returns the outcome for a fetch that cannot be served from its offset; `nil` if it can.
     private func objection(to request: FetchRequest) -> FetchResponse.Outcome? {
         let isTooOld =
             request.fetchOffset < log.startOffset || log.hasForgotten(request.lastFetchedEpoch)
         guard !isTooOld else {
-            // The snapshot that the directory was formatted with ends at offset 0 and stands for no
-            // records.
+            // The bootstrap snapshot ends at offset 0 and covers no records.
             guard let snapshot, snapshot.endOffset >= log.startOffset, snapshot.endOffset > 0
             else { return .offsetOutOfRange }
             return .snapshot(snapshot)
         }
+        // R5: log matching. Records are served only to a log whose last offset and epoch match this one.
         let end = log.end(of: request.lastFetchedEpoch)
         let isPrefix =
             end.epoch == request.lastFetchedEpoch && end.endOffset >= request.fetchOffset
@@ -68,9 +68,9 @@ extension RaftNode {
         return isPrefix || isBlindlyServed ? nil : .diverging(end)
     }
 
-    /// Notes what the fetch tells about its sender.
+    /// Updates the sender's progress.
     ///
-    /// A fetch of a log that diverges proves that its sender follows us, and nothing else.
+    /// A diverging fetch proves only that its sender follows this leader.
     private mutating func recordFetch(
         _ request: FetchRequest, isValid: Bool, in leader: inout Leader, _ now: MonotonicTime
     ) {
@@ -80,7 +80,7 @@ extension RaftNode {
             if request.isDurable, request.fetchOffset < progress.endOffset ?? 0 {
                 progress.lastCaughtUp = nil
             }
-            // What a voter holds counts for commits, so it has to be on stable storage there.
+            // R9: durable before counted. A voter's offset counts only if it is on stable storage.
             let isCounted = voterSet?.isVoter(request.replica) ?? false
             guard isValid, request.isDurable || !isCounted else { return }
             progress.endOffset = request.fetchOffset
@@ -94,7 +94,7 @@ extension RaftNode {
         }
     }
 
-    /// Notes that the replica follows us, as a voter only if it is exactly that one.
+    /// Records contact with a replica, as a voter only if node id and directory id both match (R16).
     func recordContact(
         of replica: ReplicaKey, in leader: inout Leader, _ now: MonotonicTime,
         noting note: (inout ReplicaProgress) -> Void = { _ in }
@@ -106,8 +106,7 @@ extension RaftNode {
         var progress = (isVoter ? known : leader.observers[replica]) ?? ReplicaProgress()
         if progress.directory == nil { progress.directory = replica.directory }
         note(&progress)
-        // The time and the log's end belong together: a replica whose next fetch is from this end on had
-        // caught up with the log of this time.
+        // Recorded together: a later fetch from this log end proves that the replica was caught up at this time.
         progress.lastFetch = now
         progress.leaderEndAtLastFetch = log.endOffset
         if isVoter {
@@ -141,7 +140,7 @@ extension RaftNode {
                     highWatermark: leader.highWatermark, logStartOffset: log.startOffset)))
     }
 
-    /// Answers the fetches that have something to learn, or have waited long enough.
+    /// Responds to the parked fetches that have new records or a new high watermark, or have timed out.
     mutating func serveParkedFetches(_ now: MonotonicTime) {
         guard case .leader(var leader) = role else { return }
         let ready = leader.parked.filter { _, parked in
@@ -156,14 +155,14 @@ extension RaftNode {
         role = .leader(leader)
     }
 
-    /// Commits what a majority of the voters holds durably, if that reaches into our own epoch.
+    /// Advances the high watermark to the offset that a majority of voters holds durably.
     ///
-    /// The voters are those in force, even if their own record is not committed yet; we are not
-    /// always one of them. Records of earlier epochs are committed along with one of ours, never by
-    /// counting: a later leader may lack them even if a majority holds them (Raft, figure 8).
+    /// The latest voter set counts, even if it is not committed yet.
     mutating func advanceLeaderHighWatermark() {
         let counted = breaks(.countRemovedVoter) ? voters.previous : voterSet
         guard case .leader(var leader) = role, let voters = counted else { return }
+        // R9: the leader counts only its own durable records. R17, R19: only members of the voter set count, so neither
+        // observers nor a removed leader do.
         let ownEnd = breaks(.countBeforeDurable) ? log.endOffset : log.durableEnd
         var ends = voters.voters.map { voter in
             voter.isSame(as: local) ? ownEnd : leader.progress(of: voter)?.endOffset ?? 0
@@ -174,6 +173,8 @@ extension RaftNode {
         let needed = voters.majority - (breaks(.commitByMinority) && voters.count > 1 ? 1 : 0)
         let committed = ends[needed - 1]
         guard committed > leader.highWatermark ?? -1 else { return }
+        // R8: the high watermark must pass the start of this epoch. A later leader may lack records of earlier epochs
+        // even if a majority holds them (Raft, figure 8).
         guard committed > leader.epochStart || (breaks(.commitOldEpochs) && committed > 0) else {
             return
         }
@@ -186,27 +187,27 @@ extension RaftNode {
         advanceHighWatermark(to: committed)
         if isFirst {
             effects.append(.startedLeading(epoch: leader.epoch))
-            // A leader that has committed something has everything that was committed before.
+            // R7: a leader that has committed in its own epoch has all earlier committed records.
             noteCommitted(committed)
         }
     }
 
-    /// When the leader must resign unless more voters fetch (check-quorum).
+    /// Returns when the leader must resign unless more voters fetch (R13: check-quorum).
     func checkQuorumDeadline(_ leader: Leader) -> MonotonicTime {
         guard let voters = voterSet else { return .distantFuture }
-        // Together with ourselves, if we are a voter, so many of the others make a majority.
+        // The number of other voters needed for a majority.
         let needed = voters.majority - (isVoter ? 1 : 0)
         guard needed > 0 else { return .distantFuture }
         let contacts = leader.voters.values.map { $0.lastFetch ?? leader.since }.sorted(by: >)
         return contacts[needed - 1] + config.checkQuorumTimeout
     }
 
-    /// Whether the leader may still act: a majority has fetched of late.
+    /// Whether a majority has fetched within the check-quorum timeout.
     func isInOffice(_ leader: Leader, _ now: MonotonicTime) -> Bool {
         now < checkQuorumDeadline(leader) || breaks(.leadWithoutMajority)
     }
 
-    /// Traps if what this replica believes contradicts itself; for tests, after each step.
+    /// Traps if the state is inconsistent; tests call it after each step.
     package func checkInvariants() {
         invariant(log.isValid, "log \(log)")
         invariant(election.epoch >= log.lastEpoch, "epoch \(election.epoch) below the log's")

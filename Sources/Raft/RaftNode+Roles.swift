@@ -1,8 +1,8 @@
 import Essentials
 
-/// How a replica moves from role to role.
+/// Role transitions.
 extension RaftNode {
-    /// Makes every change of role that time or a majority demands.
+    /// Applies every transition that an expired deadline or a majority requires.
     mutating func passDeadlines(_ now: MonotonicTime) {
         while halted == nil, passOneDeadline(now) {}
     }
@@ -39,6 +39,7 @@ extension RaftNode {
             if isInOffice(leader, now), !isRemoved(leader) {
                 return passTransfer(leader, now) || passReadRound(leader, now)
             }
+            // R13, R17: a leader resigns when it has lost its majority, or its removal is committed.
             resign(leader, now)
         }
         return true
@@ -48,6 +49,7 @@ extension RaftNode {
         _ campaign: Campaign, _ now: MonotonicTime
     ) -> Bool {
         guard isElectionDurable else { return false }
+        // R12: only a majority of pre-votes raises the epoch, so a node that cannot win never does.
         if hasMajority(campaign), isInformed(campaign) || now >= campaign.deadline {
             becomeCandidate(now)
             return true
@@ -67,8 +69,9 @@ extension RaftNode {
     private mutating func passCandidateDeadline(
         _ campaign: Campaign, _ now: MonotonicTime
     ) -> Bool {
-        // Our own vote counts once it is durable.
+        // R2: the candidate's own vote counts only once it is durable.
         guard isElectionDurable else { return false }
+        // R1: one leader per epoch. Any two majorities share a voter, which votes only once.
         if hasMajority(campaign) {
             becomeLeader(campaign, now)
             return true
@@ -78,7 +81,7 @@ extension RaftNode {
             return true
         }
         if !campaign.isHopeless, !canBeWon(campaign, countingUnreachable: false) {
-            // Another round can start sooner, but not at the same moment as another loser's.
+            // Start the next round early, with jitter so that the losers do not collide again.
             var campaign = campaign
             campaign.isHopeless = true
             campaign.deadline = min(
@@ -89,10 +92,10 @@ extension RaftNode {
         return false
     }
 
-    /// Our own vote counts if we are a voter of the set in force.
+    /// 1 if this replica is a voter and may vote for itself, otherwise 0.
     private var ownVotes: Int { isVoter && mayElectItself ? 1 : 0 }
 
-    /// Whether a voter without a past has given all the others the chance to say that they have one.
+    /// Whether a voter with lost state has waited for all reachable voters to report whether theirs is intact.
     private func isInformed(_ campaign: Campaign) -> Bool {
         election.past == .known || campaign.count(.missing(isUnreachable: false)) == 0
     }
@@ -113,8 +116,7 @@ extension RaftNode {
 
     // MARK: - Transitions
 
-    /// Takes on a role in the current epoch, and answers everybody who waits for something of the last
-    /// one.
+    /// Enters a role; a former leader fails its pending reads, transfer and fetches.
     mutating func enter(_ newRole: Role) {
         let oldRole = role
         role = newRole
@@ -133,16 +135,17 @@ extension RaftNode {
         }
     }
 
-    /// Enters a newer epoch, in which nobody has this replica's vote yet.
+    /// Enters a newer epoch, without a vote.
     mutating func enterEpoch(_ epoch: LeaderEpoch, leader: NodeID?) {
+        // R3: the epoch never decreases, and is durable before any message is sent.
         invariant(epoch > election.epoch, "epoch \(epoch) after \(election.epoch)")
         election = ElectionState(epoch: epoch, leader: leader, past: election.past)
         persistElectionState(isBarrier: true)
     }
 
-    /// Waits, without a leader, in the current epoch.
+    /// Becomes unattached in the current epoch.
     mutating func becomeUnattached(_ now: MonotonicTime) {
-        // A message of a newer epoch does not put off a campaign that was due.
+        // A message from a newer epoch must not postpone an election that is already scheduled.
         var deadline = now + randomElectionTimeout()
         if case .unattached(let unattached) = role { deadline = min(deadline, unattached.deadline) }
         enter(.unattached(Unattached(deadline: deadline, search: .due(now))))
@@ -189,7 +192,7 @@ extension RaftNode {
         enter(.follower(follower(of: leader, now)))
     }
 
-    /// An observer got no answer: it waits longer for the next one.
+    /// Doubles an observer's contact timeout after a request got no response.
     mutating func losePatience() {
         contactPatience = min(contactPatience * 2, config.requestTimeout)
     }
@@ -219,16 +222,18 @@ extension RaftNode {
                     leader: local.id, epoch: election.epoch, offset: epochStart,
                     voters: voterSet?.ids ?? [],
                     grantingVoters: (granting + (isVoter ? [local.id] : [])).sorted())))
-        // The voter set that the directories were formatted with is in no log yet.
+        // The bootstrap voter set is not in the log yet.
         if voters.currentOffset == nil, let voterSet { append(voterSet) }
     }
 
-    /// What a leader must not do after a restart; only tests ask for it.
+    /// Resumes leading after a restart, which violates R6; for `BrokenRule.leadAfterRestart` only.
     mutating func resumeLeading(_ now: MonotonicTime) {
         becomeLeader(newCampaign(leader: nil, now), now)
     }
 
-    /// Stops leading, for good in this epoch, and names the successors.
+    /// Resigns and names the preferred successors.
+    ///
+    /// R14: a resigned leader neither leads nor follows in this epoch; `observe` ignores the epoch's leader for it.
     mutating func resign(
         _ leader: Leader, inFavourOf first: NodeID? = nil, _ now: MonotonicTime
     ) {
@@ -246,11 +251,11 @@ extension RaftNode {
                         uniqueKeysWithValues: otherVoters().map { ($0, .due(now)) }))))
     }
 
-    /// Takes in what a message says of the epoch and its leader.
+    /// Applies the epoch and leader named in a message.
     mutating func observe(epoch: LeaderEpoch, leader: NodeID?, _ now: MonotonicTime) {
         guard epoch >= election.epoch, canReach(epoch) else { return }
-        // This replica would know if it led. The leader need not be a voter that it knows, since its
-        // voter set may be old.
+        // Ignore a claim that this replica leads. The leader need not be a known voter: the local voter set may be
+        // stale.
         let leader = leader.flatMap { $0 != local.id && $0 >= 0 ? $0 : nil }
         if epoch > election.epoch {
             enterEpoch(epoch, leader: leader)
@@ -266,17 +271,17 @@ extension RaftNode {
         case .unattached, .candidate:
             becomeFollower(of: leader, now)
         case .prospective(let campaign):
-            // The name of the leader that this replica suspects to be gone is no news.
+            // Do not return to the suspected leader only because a peer still names it.
             if campaign.leader == nil { becomeFollower(of: leader, now) }
         case .resigned, .follower, .leader:
-            // The leader is known already, or the message is wrong: an epoch has one leader.
+            // The leader is already known, or the message is invalid: an epoch has one leader.
             break
         }
     }
 
-    /// Whether a message may take this replica into that epoch.
+    /// Whether a message may move this replica to `epoch`.
     ///
-    /// An observer begins no epochs, and may have been away for any number of them.
+    /// An observer accepts any jump: it starts no epochs, and may have missed any number of them.
     func canReach(_ epoch: LeaderEpoch) -> Bool {
         isVoter ? election.canReach(epoch) : epoch <= ElectionState.maxEpoch
     }
@@ -285,13 +290,13 @@ extension RaftNode {
         (voterSet?.ids ?? []).filter { $0 != local.id }
     }
 
-    /// The voter is unreachable, or a connection to it broke.
+    /// Handles a broken or refused connection to `peer`.
     mutating func connectionLost(to peer: NodeID, _ now: MonotonicTime) {
         guard case .follower(var follower) = role, follower.leader == peer,
             follower.health == .alive
         else { return }
         guard canCampaign else {
-            // The voters may go on naming the lost leader for a while, so there is no hurry to ask them.
+            // The voters may still name the lost leader for a while, so back off before asking them.
             becomeUnattached(now)
             if case .unattached(var unattached) = role {
                 unattached.search = .due(now + randomBackoff())
@@ -299,8 +304,7 @@ extension RaftNode {
             }
             return
         }
-        // Perhaps only the connection is lost: a fetch that succeeds before this deadline shows that the
-        // leader is alive.
+        // The leader may be alive: a fetch that succeeds before this deadline cancels the election.
         follower.health = .connectionLost
         follower.fetch = .due(now)
         follower.deadline = min(

@@ -1,8 +1,8 @@
 package import Essentials
 
-/// Sending the requests that are due, and telling when the next ones are.
+/// Sending due requests, and computing the next deadline.
 extension RaftNode {
-    /// When `step` must be called next at the latest; `distantFuture` if only input can matter.
+    /// The latest time for the next call of `step`; `distantFuture` if no timer is pending.
     package var nextDeadline: MonotonicTime {
         guard halted == nil else { return .distantFuture }
         switch role {
@@ -14,7 +14,7 @@ extension RaftNode {
             }
             return unattached.deadline
         case .prospective(let campaign), .candidate(let campaign):
-            // The round begins when the election state is durable.
+            // The round starts when the election state is durable.
             guard isElectionDurable else { return .distantFuture }
             return min(earliest(campaign.deadline, campaign.errands), campaign.search.due)
         case .follower(let follower):
@@ -39,7 +39,7 @@ extension RaftNode {
         return errands.values.reduce(deadline) { min($0, $1.due) }
     }
 
-    /// Whether a fetch may be sent: it tells the leader that everything below its offset is durable here.
+    /// Whether a fetch may be sent (R9: it acknowledges all records below its offset as durable).
     private func canFetch(_ follower: Follower) -> Bool {
         guard isElectionDurable, follower.health != .resigned else { return false }
         return !config.isDurable || log.durableEnd == log.endOffset
@@ -49,6 +49,7 @@ extension RaftNode {
     mutating func sendWhatIsDue(_ now: MonotonicTime) {
         guard halted == nil else { return }
         if case .leader = role { serveParkedFetches(now) }
+        // R2: no request is sent before the epoch and vote are durable.
         guard isElectionDurable else { return }
         switch role {
         case .resigned(var resigned):
@@ -88,7 +89,7 @@ extension RaftNode {
         }
     }
 
-    /// Tells the voters that we lead.
+    /// Sends BeginQuorumEpoch to the voters for which it is due.
     private mutating func sendNotices(_ errands: inout [NodeID: Errand], _ now: MonotonicTime) {
         for voter in voterSet?.voters ?? [] {
             guard let errand = errands[voter.id], now >= errand.due else { continue }
@@ -129,7 +130,7 @@ extension RaftNode {
         }
     }
 
-    /// - Parameter canWait: false when the replica only wants to know whether the leader answers.
+    /// - Parameter canWait: `false` when the fetch only checks that the leader responds.
     private func fetchRequest(canWait: Bool) -> FetchRequest {
         FetchRequest(
             replica: local, epoch: election.epoch, fetchOffset: log.endOffset,
@@ -137,11 +138,11 @@ extension RaftNode {
             maxWait: canWait ? config.maxFetchWait : .zero, isDurable: config.isDurable)
     }
 
-    /// Whom an observer asks who leads: at first the voters that may have elected another one.
+    /// Returns the servers that an observer queries for the leader: at first, the voters but the last leader.
     ///
-    /// The voters may have moved, so the bootstrap servers are asked too once the search has taken as many
-    /// attempts as there are voters. How those attempts ended does not matter: an old address may refuse
-    /// connections, time out, or belong to a node that knows no leader.
+    /// The voters may have moved, so the bootstrap servers are added after as many attempts as there are voters. The
+    /// outcome of those attempts does not matter: a stale address may refuse connections, time out, or belong to a node
+    /// that knows no leader.
     private func serversToAsk() -> [NodeID] {
         let electors = otherVoters().filter { $0 != election.leader }
         let isPatient = contactPatience >= config.requestTimeout
@@ -149,7 +150,7 @@ extension RaftNode {
         return searches >= otherVoters().count ? electors + bootstrap : electors
     }
 
-    /// Asks a replica who leads, by a fetch that only the leader would answer with records.
+    /// Sends a fetch to a random server to discover the leader.
     private mutating func search(
         among servers: [NodeID], _ search: inout Errand, _ now: MonotonicTime
     ) {
@@ -159,19 +160,18 @@ extension RaftNode {
         }
         let peer = servers[randomIndex(below: servers.count)]
         searches += 1
-        // If that replica leads, it counts the fetch, which therefore must claim no more than what is
-        // durable.
+        // R9: if that server leads, it counts the fetch, so the offset must be durable.
         var request = fetchRequest(canWait: false)
         request.fetchOffset = log.durableEnd
         request.lastFetchedEpoch = log.epoch(before: log.durableEnd)
         let id = send(.fetch(request), to: peer)
-        // The replica that was asked last has not answered: its process may be paused.
+        // The previous server did not respond; its process may be paused.
         if search.outstanding != nil { losePatience() }
         search = Errand(
             outstanding: id, due: now + (canCampaign ? config.requestTimeout : contactPatience))
     }
 
-    /// The request will get no answer: it is sent again a little later.
+    /// Schedules a retry of a failed request.
     mutating func requestFailed(_ id: RequestID, _ now: MonotonicTime) {
         let again = Errand.due(now + randomBackoff())
         switch role {
@@ -196,8 +196,7 @@ extension RaftNode {
             follower.fetch = again
             role = .follower(follower)
         case .leader(var leader):
-            // A voter that stays away is told less often: it finds the leader by itself when it comes
-            // back.
+            // Retry less often for a voter that stays down: it discovers the leader when it returns.
             let isNew = now < leader.since + config.fetchTimeout
             let later = isNew ? again : Errand.due(now + config.fetchTimeout / 2)
             if var round = leader.readRound, retry(id, in: &round.errands, again) != nil {

@@ -1,15 +1,13 @@
 import Essentials
 
-/// Snapshots: taken, fetched and served (KIP-630).
+/// Taking, fetching and serving snapshots (KIP-630).
 extension RaftNode {
-    /// Records from here on may not be part of a snapshot yet.
+    /// The highest allowed snapshot end offset (R20: at or below the high watermark).
     private var snapshotLimit: Offset {
         breaks(.snapshotAboveHighWatermark) ? log.endOffset : highWatermark ?? 0
     }
 
-    /// The snapshot that could be taken now, of everything known to be committed.
-    ///
-    /// `nil` if the newest snapshot holds as much.
+    /// The snapshot of all committed records; `nil` if the newest snapshot already covers them.
     package var nextSnapshot: SnapshotID? {
         let end = snapshotLimit
         guard end > snapshot?.endOffset ?? 0 else { return nil }
@@ -21,7 +19,7 @@ extension RaftNode {
         invariant(id.endOffset >= log.startOffset, "snapshot \(id) below \(log.startOffset)")
         log.noteEpochBeforeStart(id)
         if !log.holds(id) {
-            // The snapshot was installed, and the process ended before the log was replaced.
+            // The process stopped after installing the snapshot and before replacing the log.
             voters.truncate(to: id.endOffset)
             resetLog(to: id)
         }
@@ -30,14 +28,14 @@ extension RaftNode {
     }
 
     mutating func snapshotTaken(_ id: SnapshotID) {
-        // Meanwhile a newer one may have been installed, and the log replaced.
+        // A newer snapshot may have been installed in the meantime, replacing the log.
         guard id.endOffset > snapshot?.endOffset ?? 0, id.endOffset <= snapshotLimit,
             log.holds(id)
         else { return }
         olderSnapshot = snapshot
         snapshot = id
-        // Two snapshots are kept, and the log from the older one on: a replica that is a little behind
-        // still finds its records.
+        // R21: the log start moves only to a snapshot's end. Two snapshots are kept, with the log from the older one
+        // on, so that a slightly lagging replica can still fetch records.
         guard let older = olderSnapshot, older.endOffset > log.startOffset,
             log.holds(older)
         else { return }
@@ -48,7 +46,7 @@ extension RaftNode {
 
     // MARK: - Installing
 
-    /// The leader no longer has the records we need: its snapshot takes their place.
+    /// Starts to fetch a snapshot, because the leader no longer has the needed records.
     mutating func beginDownload(
         of id: SnapshotID, _ follower: Follower, _ now: MonotonicTime
     ) {
@@ -69,17 +67,16 @@ extension RaftNode {
             snapshot: id, leader: follower.leader, epoch: election.epoch)
     }
 
-    /// A snapshot is verified and written: the leader is asked now and then whether it still leads,
-    /// which also tells it that we follow.
+    /// Keeps fetching at a low rate while a snapshot is installed, to stay in contact with the leader.
     private mutating func awaitInstallation(_ now: MonotonicTime) {
         guard case .follower(var follower) = role else { return }
         follower.fetch = .due(now + config.fetchTimeout / 4)
         role = .follower(follower)
     }
 
-    /// Gives up a partial snapshot of another leader or epoch, whose other bytes can't be had any more.
+    /// Discards a partial snapshot from another leader or epoch, because it cannot be completed.
     ///
-    /// A complete one is kept until the driver has reported on it.
+    /// A complete download is kept until the driver reports the result.
     mutating func dropForeignDownload(_ follower: Follower) {
         guard let download, !download.isComplete,
             download.leader != follower.leader || download.epoch != election.epoch
@@ -92,7 +89,7 @@ extension RaftNode {
         effects.append(.discardSnapshotDownload)
     }
 
-    /// The request for the next piece; `nil` when none is needed.
+    /// Returns the request for the next chunk; `nil` if none is needed.
     func downloadRequest() -> RaftRequest? {
         guard let download, !download.isComplete else { return nil }
         return .fetchSnapshot(
@@ -105,7 +102,7 @@ extension RaftNode {
         _ response: FetchSnapshotResponse, to id: RequestID, _ now: MonotonicTime
     ) {
         observe(epoch: response.epoch, leader: response.leader, now)
-        // Any other response is late: it belongs to another leader or an earlier piece.
+        // Any other response is stale: it belongs to another leader or an earlier chunk.
         guard case .follower(var follower) = role, follower.fetch.outstanding == id else { return }
         guard response.epoch == election.epoch else {
             requestFailed(id, now)
@@ -119,12 +116,12 @@ extension RaftNode {
             guard response.leader == follower.leader else { return }
             receive(count, at: position, of: size, download, follower, now)
         case .notFound, .positionOutOfRange:
-            // The next fetch of the log tells which snapshot there is.
+            // The next fetch response names the current snapshot.
             discardDownload()
         case .notLeader:
             noteNotLeader(response.leader, now)
         case .fencedEpoch, .unknownEpoch, .unavailable:
-            // The request is repeated after the backoff. If none succeeds, the fetch timeout ends that.
+            // Retry after the backoff, until the fetch timeout expires.
             break
         }
     }
@@ -136,7 +133,7 @@ extension RaftNode {
         guard position == download.position, position <= size, count >= 0,
             count <= size - position, download.size ?? size == size
         else {
-            // These are not the bytes of the snapshot that we have begun with.
+            // The chunk does not continue the partial snapshot.
             discardDownload()
             return
         }
@@ -164,7 +161,7 @@ extension RaftNode {
         _ id: SnapshotID, _ voterSet: VoterSet?, _ now: MonotonicTime
     ) {
         if download?.snapshot == id { download = nil }
-        // Meanwhile another leader may have sent the records, or this replica may have been elected.
+        // In the meantime another leader may have sent the records, or this replica may have been elected.
         guard id.endOffset > highWatermark ?? 0, id.epoch <= election.epoch else { return }
         if case .leader = role { return }
         if log.holds(id) {
@@ -180,7 +177,7 @@ extension RaftNode {
         advanceHighWatermark(to: id.endOffset)
         if self.voterSet != oldVoters { adoptVoters(now) }
         guard case .follower(var follower) = role else { return }
-        // A request that is under way is about the log that was replaced.
+        // An in-flight fetch refers to the replaced log.
         follower.fetch = .due(now)
         role = .follower(follower)
     }
@@ -211,7 +208,7 @@ extension RaftNode {
             answerSnapshot(token, request.epoch < leader.epoch ? .fencedEpoch : .unknownEpoch)
             return
         }
-        // The replica follows this leader, though it can't fetch records meanwhile.
+        // Counts as contact: the replica cannot fetch records during the download.
         recordContact(of: request.replica, in: &leader, now)
         role = .leader(leader)
         guard request.snapshot == snapshot || request.snapshot == olderSnapshot else {

@@ -2,7 +2,7 @@ package import Essentials
 
 /// The changes of the voter set that carry out an operator's request.
 package struct VoterPlan: Hashable, Sendable {
-    /// In order, each committed before the next is planned; empty if nothing is left to do.
+    /// The remaining steps; each is committed before the next is planned.
     package var steps: [VoterChange]
     /// The voters after the last step.
     package var voters: VoterSet
@@ -11,7 +11,7 @@ package struct VoterPlan: Hashable, Sendable {
 /// Whether the leadership may be transferred to a voter.
 package enum SuccessorCheck: Hashable, Sendable {
     case passed
-    /// The voter has not proved yet that it is live; the caller repeats the check.
+    /// The voter has not yet proved that it is live; the caller repeats the check.
     case pending
     /// The voter has not fetched for a fetch timeout.
     case silent
@@ -19,24 +19,23 @@ package enum SuccessorCheck: Hashable, Sendable {
     case lagging
 }
 
-/// Checks an operator's request against the live quorum (R25, R26).
+/// Validation of operator requests against the live quorum (R25, R26).
 ///
-/// A voter set is in force as soon as it is appended, and only a majority of that set can commit it or elect
-/// the leader that truncates it. A set whose live voters are no majority therefore cannot be undone: the leader
-/// resigns, and nobody is elected until the missing voters return.
+/// A voter set takes effect when it is appended, and only a majority of that set can commit it or elect a leader that
+/// truncates it. A set without a live majority therefore cannot be undone: the leader resigns, and no leader is elected
+/// until the missing voters return.
 ///
-/// A recent fetch does not prove that a voter is live, because the voter may have been stopped just before the
-/// command. So a voter counts only if it has held the leader's whole log at some time *after the request
-/// arrived*. A live voter proves that within `maxFetchWait`; the caller repeats the check until then. What
-/// remains is a voter that fails between its proof and the commit, which no check can exclude.
+/// A recent fetch does not prove that a voter is live: it may have been stopped just before the command. So a voter
+/// counts only if it has held the leader's whole log *after the request arrived*. A live voter proves that within
+/// `maxFetchWait`; the caller repeats the check until then. A voter can still fail between its proof and the commit,
+/// which no check can exclude.
 ///
-/// These checks only refuse changes. Every step still goes through `changeVoters`, so that R15 holds for forced
-/// changes as well.
+/// These checks only reject changes. Every step goes through `changeVoters`, so R15 also holds for forced changes.
 extension RaftNode {
-    /// Returns the steps that `request` needs now, and changes nothing.
+    /// Returns the steps that `request` still needs, without changing any state.
     ///
     /// - Parameters:
-    ///   - request: a voter to add may leave out its directory, if only one can be meant.
+    ///   - request: a voter to add may omit its directory if that is unambiguous.
     ///   - isForced: skips the check for a live majority.
     ///   - requestedAt: when the request arrived; earlier fetches do not prove that a voter is live.
     package func plan(
@@ -45,6 +44,7 @@ extension RaftNode {
         let (leading, current) = try changeableVoters(now)
         func checkMajority(of set: VoterSet) throws(VoterChangeError) {
             let live = set.voters.filter { isLive($0, leading, since: requestedAt, now) }
+            // R25: a majority of the new voter set must be live, or the change could never be committed or undone.
             guard isForced || live.count >= set.majority else {
                 throw .noLiveMajority(of: set, live: live.map(\.id))
             }
@@ -83,9 +83,9 @@ extension RaftNode {
             voters: replaced)
     }
 
-    /// Checks that a voter has held the leader's whole log since a request for a transfer arrived (R25).
+    /// Checks that a voter has held the leader's whole log since a transfer request arrived (R25).
     ///
-    /// What needs no such evidence passes, and is decided by the transfer itself: a node that is no voter, for example.
+    /// Other cases, such as a node that is not a voter, pass here and are decided by the transfer itself.
     package func checkSuccessor(
         _ id: NodeID, requestedAt: MonotonicTime, now: MonotonicTime
     ) -> SuccessorCheck {
@@ -97,7 +97,7 @@ extension RaftNode {
         return now > requestedAt + config.fetchTimeout ? .lagging : .pending
     }
 
-    /// The controllers that fetch from this leader with a voter's node id and another directory (R16), sorted.
+    /// Returns the controllers that fetch with a voter's node id and another directory id (R16), sorted.
     package func directoryMismatches(now: MonotonicTime) -> [ReplicaKey] {
         guard case .leader(let leading) = role, let voterSet else { return [] }
         return leading.observers.filter { key, progress in
@@ -126,7 +126,7 @@ extension RaftNode {
         return caughtUp >= start && now <= caughtUp + config.fetchTimeout
     }
 
-    /// The directory that observes under this node id; if none does, that of the voter.
+    /// Returns the directory of the observer with this node id or, if there is none, that of the voter.
     private func onlyDirectory(
         of id: NodeID, _ leading: Leader, _ now: MonotonicTime
     ) throws(VoterChangeError) -> DirectoryID {

@@ -1,16 +1,15 @@
 package import Essentials
 
-/// Changes of the voter set: one voter at a time, in force when appended (KIP-853).
+/// Voter set changes: one voter at a time, effective when appended (KIP-853).
 extension RaftNode {
-    /// Appends, as leader, the voter set after `change`.
+    /// Appends the voter set that results from `change`, and returns the record's offset.
     ///
-    /// The set is in force at once, and stays so if the high watermark passes the offset that is
-    /// returned, where its record is. If the record is truncated the set before it is back.
+    /// The set takes effect immediately. If its record is truncated, the previous set is restored.
     package mutating func changeVoters(
         _ change: VoterChange, now: MonotonicTime
     ) throws(VoterChangeError) -> (effects: [RaftEffect], offset: Offset) {
         let changed = try voterSet(after: change, now)
-        // An update to what is known already; nothing is under way, so it is committed.
+        // A no-op update. No change is pending, so the current set is committed.
         if changed == voterSet, let offset = voters.currentOffset { return ([], offset) }
         let offset = log.endOffset
         append(changed)
@@ -18,7 +17,7 @@ extension RaftNode {
         return (finishStep(now), offset)
     }
 
-    /// The leader's state and the voter set in force, if that set may be changed now (R15).
+    /// Returns the leader state and the current voter set, or throws if the set cannot be changed now.
     func changeableVoters(
         _ now: MonotonicTime
     ) throws(VoterChangeError) -> (leading: Leader, voters: VoterSet) {
@@ -28,12 +27,11 @@ extension RaftNode {
         guard isInOffice(leading, now), leading.transfer == nil else {
             throw .notLeader(nil, epoch: election.epoch)
         }
-        // Before something of this epoch is committed, a change that an older leader has made may still
-        // reach a majority.
+        // R15: commit in this epoch first. Until then, an earlier leader's change may still reach a majority.
         guard leading.highWatermark != nil || breaks(.changeBeforeEpochCommitted) else {
             throw .notReady
         }
-        // Two sets that differ in two voters may have majorities without a common voter.
+        // R15: one change at a time. Sets that differ in two voters may have disjoint majorities.
         let committed = leading.highWatermark ?? highWatermark ?? 0
         if let last = voters.entries.last, last.offset >= committed,
             !breaks(.twoVoterChangesAtOnce)
@@ -66,8 +64,7 @@ extension RaftNode {
         return changed
     }
 
-    /// Within the fetch timeout the replica must have held all that we did: commits would wait for a
-    /// voter that still has much to fetch.
+    /// Throws unless the replica was caught up within the fetch timeout; a lagging voter would delay commits.
     func checkIsCaughtUp(
         _ key: ReplicaKey, _ leading: Leader, _ now: MonotonicTime
     ) throws(VoterChangeError) {
@@ -88,28 +85,27 @@ extension RaftNode {
         effects.append(.appendVoters(set, offset: offset, epoch: election.epoch))
     }
 
-    /// Acts on another voter set in force.
+    /// Applies a change of the current voter set.
     mutating func adoptVoters(_ now: MonotonicTime) {
         effects.append(.votersChanged(voterSet))
         switch role {
         case .prospective, .candidate:
-            // The voters of the old set were asked.
+            // The election was started with the old set.
             becomeUnattached(now)
         case .leader(var leader):
             sortReplicas(&leader, now)
-            // The answers for a read may have come from voters of two sets, so the voters are asked
-            // again.
+            // Restart the read round, so that it does not mix confirmations from two voter sets.
             leader.waitingReads = (leader.readRound?.tokens ?? []) + leader.waitingReads
             leader.readRound = nil
             role = .leader(leader)
-            // With fewer voters, fewer make a majority.
+            // A smaller set may have a smaller majority.
             advanceLeaderHighWatermark()
         case .resigned, .unattached, .follower:
             break
         }
     }
 
-    /// Makes voters of observers and the other way round; what is known of them stays known.
+    /// Moves replicas between voters and observers to match the current set, keeping their progress.
     private func sortReplicas(_ leader: inout Leader, _ now: MonotonicTime) {
         var others: [NodeID: ReplicaProgress] = [:]
         for voter in voterSet?.voters ?? [] where voter.id != local.id {
@@ -133,7 +129,7 @@ extension RaftNode {
         leader.voters = others
     }
 
-    /// Whether the removal of this leader from the voters is committed: then it has done its part.
+    /// Whether this leader's removal from the voter set is committed, so that it must resign (R17).
     func isRemoved(_ leader: Leader) -> Bool {
         !isVoter && leader.highWatermark ?? 0 > voters.currentOffset ?? .max
     }

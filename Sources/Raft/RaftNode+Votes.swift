@@ -1,6 +1,6 @@
 import Essentials
 
-/// Votes and pre-votes, asked for and given.
+/// Votes, pre-votes, BeginQuorumEpoch and EndQuorumEpoch.
 extension RaftNode {
     mutating func handleVote(
         _ request: VoteRequest, _ token: RequestToken, _ now: MonotonicTime
@@ -13,8 +13,8 @@ extension RaftNode {
             effects.append(.refuse(token))
             return
         }
-        // The request is for another disk under this node's id, which may have voted already. This
-        // replica was not asked, so it does not enter the epoch either before that has a leader.
+        // R16: a voter is a node id and a directory id. The request addresses another directory, which may have voted
+        // already, so this replica neither votes nor enters the epoch.
         guard request.voter.matches(local) || breaks(.voteForOtherDirectory) else {
             effects.append(.refuse(token))
             return
@@ -22,8 +22,8 @@ extension RaftNode {
         notePast(
             request.hasPast, of: request.candidate.id,
             logEnd: EpochEnd(epoch: request.lastEpoch, endOffset: request.endOffset), now)
-        // A candidate has made its epoch durable before it asks for votes, and a pre-vote names the epoch
-        // that the replica is in: so there is such an epoch.
+        // R12: a pre-vote invents no epoch. It names the sender's current epoch, and a candidate persists its epoch
+        // before it requests votes.
         observe(epoch: request.epoch, leader: nil, now)
         let isGranted = request.epoch == election.epoch && grants(request)
         if isGranted {
@@ -42,14 +42,16 @@ extension RaftNode {
                     logEnd: EpochEnd(epoch: log.lastEpoch, endOffset: log.endOffset))))
     }
 
-    /// Whether the request, which is of our epoch, gets what it asks for.
+    /// Whether to grant a vote or pre-vote in the current epoch.
     ///
-    /// A replica that takes itself for an observer decides like a voter: its voter set may be old.
+    /// R18: an observer decides like a voter, because its voter set may be stale.
     private func grants(_ request: VoteRequest) -> Bool {
         guard
             mayElect(
                 logEndingAt: request.endOffset, epoch: request.lastEpoch, hasPast: request.hasPast)
         else { return false }
+        // R7, R11: vote only for a log at least as new as this one. Every majority includes a voter with all committed
+        // records, so every leader has them.
         let isNewEnough =
             log.isCovered(byLogEndingAt: request.endOffset, epoch: request.lastEpoch)
             || breaks(.voteForAnyLog)
@@ -57,13 +59,14 @@ extension RaftNode {
         case .leader:
             return false
         case .follower(let follower):
-            // While the leader is heard from, nobody needs another one.
+            // Reject pre-votes while the leader is reachable.
             return request.isPreVote && isNewEnough && !follower.hearsLeader
         case .resigned, .candidate:
             if breaks(.voteTwice), !request.isPreVote { return isNewEnough }
             return request.isPreVote && isNewEnough
         case .unattached, .prospective:
             guard !request.isPreVote else { return isNewEnough }
+            // R2: one candidate per epoch. `respond` holds the response until the vote is durable.
             let isFree = election.votedFor == nil || election.votedFor == request.candidate
             return isNewEnough && election.leader == nil && (isFree || breaks(.voteTwice))
         }
@@ -79,7 +82,7 @@ extension RaftNode {
                 Unattached(deadline: now + randomElectionTimeout(), search: .due(now))))
     }
 
-    /// Leaves the replica that asked a moment to win, instead of splitting the votes with it.
+    /// Postpones this replica's own election after granting a pre-vote, to avoid a split vote.
     private mutating func giveWay(_ now: MonotonicTime) {
         let delay =
             config.connectionLostDelay.upperBound + random(in: config.connectionLostDelay)
@@ -99,7 +102,7 @@ extension RaftNode {
         _ response: VoteResponse, to id: RequestID, _ now: MonotonicTime
     ) {
         observe(epoch: response.epoch, leader: response.leader, now)
-        // Any other response is late: the round it belongs to is over.
+        // Any other response is stale: its round has ended.
         guard response.epoch == election.epoch else { return }
         switch role {
         case .prospective(var campaign):
@@ -121,13 +124,12 @@ extension RaftNode {
         else { return }
         notePast(response.hasPast, of: voter, logEnd: response.logEnd, now)
         campaign.ballots[voter] = response.isGranted ? .granted : .refused
-        // A refused vote stays refused. A pre-vote may be granted later, when the voter has noticed
-        // itself that the leader is gone.
+        // A rejected vote is final. A pre-vote may be granted later, once the voter also loses the leader.
         campaign.errands[voter] =
             response.isGranted || isFinal ? .done : .due(now + randomBackoff() * 3)
     }
 
-    // MARK: - The beginning and the end of an epoch
+    // MARK: - BeginQuorumEpoch and EndQuorumEpoch
 
     mutating func handleBegin(
         _ request: BeginQuorumEpochRequest, _ token: RequestToken, _ now: MonotonicTime
@@ -140,7 +142,7 @@ extension RaftNode {
         if request.epoch == election.epoch {
             switch role {
             case .prospective(let campaign):
-                // The leader that we suspected is alive.
+                // The suspected leader is alive.
                 if campaign.leader == request.leader { becomeFollower(of: request.leader, now) }
             case .follower(var follower):
                 if follower.leader == request.leader, follower.fetch.outstanding == nil {
@@ -197,7 +199,7 @@ extension RaftNode {
             if confirm(response, to: id, now) { return }
             guard let voter = leader.notices.first(where: { $0.value.outstanding == id })?.key
             else { return }
-            // The voter knows the leader now. If it does not fetch from it, it is told again.
+            // Resend later, unless the voter fetches by then.
             leader.notices[voter] = .due(now + config.fetchTimeout / 2)
             role = .leader(leader)
         case .resigned(var resigned):

@@ -1,80 +1,76 @@
 package import Essentials
 
-/// One replica of the metadata quorum: Raft in the pull form of KIP-595, with the directory ids of
-/// KIP-853 and the pre-votes of KIP-996.
+/// One replica of the metadata quorum: pull-based Raft (KIP-595) with directory ids (KIP-853) and pre-votes (KIP-996).
 ///
-/// It decides and does nothing else: `step` takes what happened and the time, and returns what to
-/// do. It relies on its driver for this:
-/// - Effects are performed in order, and nothing else is done in between.
-/// - Appends and truncations have happened when the driver goes on to the next effect; if one
-///   fails, the driver drops this value and starts another from what is on disk.
-/// - Whatever is appended is then made durable, without being asked, and reported.
-/// - A snapshot that was fetched is durable and verified before `snapshotInstalled` is reported; from
-///   then on it counts at a restart, whatever the log says.
-/// - `step` is called at `nextDeadline` at the latest, and once to begin with.
+/// This is a pure state machine: `step` takes an input and the time, and returns effects. The driver must:
+/// - Perform the effects in order, with nothing in between.
+/// - Complete each append and truncation before the next effect. If one fails, the driver discards this value and
+///   creates a new one from the disk.
+/// - Make all appended records durable, and report that.
+/// - Verify and sync a fetched snapshot before it reports `snapshotInstalled`. From then on the snapshot takes
+///   precedence over the log at a restart.
+/// - Call `step` once at the start, and again no later than `nextDeadline`.
 ///
-/// Nothing leaves the replica before the epoch and the vote it follows from are durable. Requests
-/// simply aren't sent until then; answers are held.
+/// R2: no message is sent before the epoch and vote that it depends on are durable. Requests are deferred, and
+/// responses are held.
 package struct RaftNode: Sendable {
     package let local: ReplicaKey
     package let config: RaftConfig
-    /// Pseudo ids, which no replica has, of the servers to ask for the leader first.
+    /// Pseudo ids of the bootstrap servers.
     let bootstrap: [NodeID]
-    /// The voter sets of the snapshot and the log; the newest is in force.
+    /// The voter sets in the snapshot and the log; the newest is in effect.
     package internal(set) var voters: VoterHistory
     package internal(set) var election: ElectionState
     package internal(set) var log: LogState
     package internal(set) var role: Role
     /// The newest snapshot this replica has.
     package internal(set) var snapshot: SnapshotID?
-    /// The one before it, which is still served.
+    /// The previous snapshot, which is still served.
     var olderSnapshot: SnapshotID?
     /// The snapshot that is being fetched or verified.
     package internal(set) var download: SnapshotDownload?
-    /// Everything below is known to be committed; never falls while the replica runs.
+    /// The end of the records known to be committed; never decreases while the replica runs.
     package internal(set) var highWatermark: Offset?
-    /// The end of a log that this replica has acknowledged, while its own ends before.
+    /// The log end that this replica once acknowledged, if its log is now shorter.
     package internal(set) var lostEnd: EpochEnd?
-    /// Once the log is durable up to here, the replica has again everything that it may have lost.
+    /// The durable offset at which the replica has recovered everything that it may have lost.
     var recoveryEnd: Offset?
-    /// What others said of their past; see `VoterPast`.
+    /// What other voters reported about their state; see `VoterIntegrity`.
     var pasts: [NodeID: PastOfOther] = [:]
-    /// Set when the replica found that it can't go on.
+    /// Set after a fatal error.
     package internal(set) var halted: HaltReason?
 
     var effects: [RaftEffect] = []
     private var generator: SeededGenerator
     private var lastRequestID: UInt64 = 0
-    /// Writes of the election state: how many were asked for, and how many are durable.
+    /// The sequence numbers of the last requested and the last durable write of the election state.
     private var lastWrite: UInt64 = 0
     private var durableWrite: UInt64 = 0
-    /// The write that must be durable before anything leaves: the last to change epoch or vote.
+    /// The last write that changed the epoch or vote; no message is sent before it is durable.
     ///
-    /// A leader's name need not be durable: it follows from votes that are.
+    /// The leader id need not be durable: it follows from durable votes.
     private var barrier: UInt64 = 0
-    /// Answers that wait for a write, in order.
+    /// Responses that wait for a write, in order.
     private var held: [(barrier: UInt64, effect: RaftEffect)] = []
     private var announced: (leader: NodeID?, epoch: LeaderEpoch)
-    /// How long an observer waits when it asks who leads, and for that leader's first answer.
+    /// An observer's current timeout for leader discovery and for its first fetch from a leader.
     ///
-    /// The replica that it asks may be paused, and the one that named the leader may not know yet that
-    /// the leader is gone. So the observer soon asks another one, but waits longer each time, since the
-    /// network may be slow.
+    /// It starts short, because the queried replica may be paused or name a dead leader, and doubles in case the
+    /// network is slow.
     var contactPatience: Duration
-    /// How often this replica has asked who leads since a leader last responded to its fetch.
+    /// The number of discovery requests since the last successful fetch.
     var searches = 0
 
-    /// A replica that starts with what its disk holds.
+    /// Creates a replica from its persistent state.
     ///
-    /// - Parameter election: As last persisted. If its epoch is below the log's, it is older than
-    ///   the log and its vote counts for nothing: the replica starts in the log's epoch, without
-    ///   a vote there.
-    /// - Parameter acknowledged: Where the log ended when something of it was last said to be durable,
-    ///   as far as that was noted: a log that ends before has lost records.
-    /// - Parameter voters: Those in the newest snapshot, and in the log from its end on.
-    /// - Parameter bootstrap: Ids below -1 that stand for the servers to search for the leader.
-    /// - Parameter snapshot: The newest one, whole and durable, and not below the log's start. If
-    ///   the log does not go through its end, the log is reset to it: an installation goes on.
+    /// - Parameter election: The last persisted state. If its epoch is below the log's, it is stale: the replica starts
+    ///   in the log's epoch and cannot vote there.
+    /// - Parameter acknowledged: The last recorded log end that was reported as durable. A shorter log has lost
+    ///   records.
+    /// - Parameter voters: The sets in the newest snapshot and in the log after it.
+    /// - Parameter bootstrap: Ids below -1 that represent the bootstrap servers.
+    /// - Parameter snapshot: The newest complete, durable snapshot, not below the log start offset. If the log does not
+    ///   contain its end, the log is reset to it, which completes an interrupted installation.
     package init(
         local: ReplicaKey, voters: VoterHistory, bootstrap: [NodeID] = [], config: RaftConfig,
         election: ElectionState, log: LogState, acknowledged: EpochEnd? = nil,
@@ -94,6 +90,7 @@ package struct RaftNode: Sendable {
         role = .unattached(Unattached(deadline: now, search: .due(now)))
         if let snapshot { resume(from: snapshot) }
         self.voters.truncate(to: self.log.endOffset)
+        // R3: the epoch is never below the log's last epoch. The vote there is unknown, so it counts as cast.
         if election.epoch < self.log.lastEpoch {
             self.election = .voteSpent(in: self.log.lastEpoch, past: election.past)
             announced.epoch = self.election.epoch
@@ -109,40 +106,39 @@ package struct RaftNode: Sendable {
     }
 
     private mutating func initialRole(_ now: MonotonicTime) -> Role {
-        // A lone voter has nobody to wait for.
+        // A single voter can elect itself immediately.
         let delay = isVoter && otherVoters().isEmpty ? .zero : randomElectionTimeout()
         if let leader = election.leader, leader != local.id {
             return .follower(follower(of: leader, now))
         }
         if election.leader == local.id, canCampaign {
-            // We led this epoch and may have lost records of it that others have: whatever we
-            // append now must carry another epoch.
+            // R6: a restarted leader never resumes its epoch. It may have lost records that others have, so new records
+            // must carry a new epoch.
             return .resigned(
                 Resigned(deadline: now + delay, preferredSuccessors: [], notices: [:]))
         }
         return .unattached(Unattached(deadline: now + delay, search: .due(now)))
     }
 
-    /// The voter set in force; `nil` while this replica has not learned of any.
+    /// The current voter set; `nil` until this replica learns of one.
     package var voterSet: VoterSet? { voters.current }
 
-    /// Whether this replica votes and campaigns, as far as it knows.
+    /// Whether this replica is in its current voter set.
     package var isVoter: Bool { voterSet?.isVoter(local) ?? false }
 
-    /// Whether this replica may ask for votes: it is a voter; or the last change removed it, and
-    /// may not be committed.
+    /// Whether this replica may request votes: it is a voter, or its removal may be uncommitted.
     ///
-    /// In the second case the others may lack the record of the change. This replica can't vote for them
-    /// then, since its log is newer, and by their voter set they may need its vote: nobody could be
-    /// elected. So it may lead by the votes of the new set alone, until the change is committed.
+    /// In the second case the others may lack the removal record. This replica rejects their shorter logs, while their
+    /// voter set may need its vote, so no leader could be elected. It may therefore lead, elected by the new set alone,
+    /// until the change is committed.
     package var canCampaign: Bool {
-        // A replica that makes nothing durable has no vote, whatever the set says.
+        // A non-durable replica never votes, even if the set lists it.
         guard config.isDurable else { return false }
         guard !isVoter, let last = voters.entries.last else { return isVoter }
         return last.offset >= highWatermark ?? 0 && voters.previous?.isVoter(local) ?? false
     }
 
-    /// The leader of the current epoch, as far as known and not known to have stepped down.
+    /// The leader of the current epoch; `nil` if it is unknown or has resigned.
     package var leader: NodeID? {
         switch role {
         case .leader: local.id
@@ -151,10 +147,9 @@ package struct RaftNode: Sendable {
         }
     }
 
-    /// Whether this replica leads, or its leader answers.
+    /// Whether this replica leads, or its leader responds to fetches.
     ///
-    /// That a leader is named does not tell: a voter that lost its leader goes back to it between two
-    /// rounds of pre-votes.
+    /// `leader` alone does not show this: a voter returns to its lost leader between pre-vote rounds.
     package var hearsLeader: Bool {
         switch role {
         case .leader: true
@@ -163,16 +158,15 @@ package struct RaftNode: Sendable {
         }
     }
 
-    /// Whether the current epoch and vote are durable, so that messages may leave.
+    /// Whether the current epoch and vote are durable, so that messages may be sent.
     var isElectionDurable: Bool { durableWrite >= barrier }
 
     // MARK: - Stepping
 
-    /// Handles one input at `now`, which never falls, and returns what to do, in order.
+    /// Handles one input and returns the effects to perform, in order; `now` must be monotonic.
     package mutating func step(_ input: RaftInput, now: MonotonicTime) -> [RaftEffect] {
         guard halted == nil else { return [] }
-        // Deadlines come first: a leader that was paused for long must notice that it leads no more
-        // before it acts.
+        // Deadlines come first: after a long pause, a leader must resign before it handles any input.
         passDeadlines(now)
         guard halted == nil else { return finishStep(now) }
         switch input {
@@ -212,8 +206,7 @@ package struct RaftNode: Sendable {
 
     /// Appends a batch of `recordCount` records as leader of `epoch`.
     ///
-    /// Nothing is promised: the batch is committed when the high watermark passes it, and void if
-    /// the epoch ends before.
+    /// The batch is committed when the high watermark passes it, and may be lost if the epoch ends first.
     package mutating func propose(
         recordCount: Int, epoch: LeaderEpoch, now: MonotonicTime
     ) throws(ProposeError) -> [RaftEffect] {
@@ -222,11 +215,12 @@ package struct RaftNode: Sendable {
         guard case .leader(let leading) = role, election.epoch == epoch else {
             throw .notLeader(leader, epoch: election.epoch)
         }
-        // The replica was paused and leads no more, as the next step will find; or it is about to hand
-        // over, and more records would keep the successor from catching up.
+        // Reject if check-quorum has expired, or during a transfer: more records would keep the successor from catching
+        // up.
         guard isInOffice(leading, now), leading.transfer == nil else {
             throw .notLeader(nil, epoch: election.epoch)
         }
+        // R4: a leader only appends. Only a follower truncates, and a leader refuses fetched snapshots.
         let base = log.endOffset
         let span = BatchSpan(
             baseOffset: base, lastOffset: base + Int64(recordCount - 1), epoch: epoch)
@@ -279,9 +273,9 @@ package struct RaftNode: Sendable {
 
     // MARK: - The election state
 
-    /// Asks for the election state to be made durable.
+    /// Emits a write of the election state.
     ///
-    /// - Parameter isBarrier: The epoch or the vote changed: nothing leaves before it is durable.
+    /// - Parameter isBarrier: Whether the epoch or vote changed, so that no message may be sent before it is durable.
     mutating func persistElectionState(isBarrier: Bool) {
         lastWrite += 1
         if isBarrier, !breaks(.voteBeforeDurable) { barrier = lastWrite }
@@ -296,7 +290,7 @@ package struct RaftNode: Sendable {
         effects += released.map(\.effect)
         held.removeFirst(released.count)
         guard !wasDurable, isElectionDurable else { return }
-        // The round begins only now: nobody could be asked before.
+        // The round starts only now, because no request could be sent earlier.
         switch role {
         case .prospective(var campaign):
             campaign.deadline = now + randomElectionTimeout()
@@ -309,7 +303,7 @@ package struct RaftNode: Sendable {
         }
     }
 
-    /// Answers a request once everything the answer may follow from is durable.
+    /// Sends a response, or holds it until the epoch and vote are durable (R2).
     mutating func answer(_ token: RequestToken, _ response: RaftResponse) {
         if isElectionDurable {
             effects.append(.answer(token, response))
@@ -331,7 +325,7 @@ package struct RaftNode: Sendable {
         random(in: config.electionTimeout...(config.electionTimeout * 2))
     }
 
-    /// Slightly spread, so that followers that heard from the leader together part ways.
+    /// Adds jitter, so that the followers do not all time out together.
     mutating func randomFetchTimeout() -> Duration {
         random(in: config.fetchTimeout...(config.fetchTimeout + config.electionTimeout / 8))
     }

@@ -1,44 +1,42 @@
 package import Essentials
 
-/// What happens to a replica.
+/// An input to the state machine.
 package enum RaftInput: Hashable, Sendable {
-    /// `nextDeadline` has been reached. Any other input notices that too.
+    /// `nextDeadline` has passed; every other input checks the deadlines too.
     case timePassed
-    /// The write with this number, and so every earlier one, is durable or was replaced by it.
+    /// This write of the election state is durable, and supersedes all earlier ones.
     case electionStatePersisted(write: UInt64)
     /// The log is durable below `end`, as of `LogState.truncations`.
     case logDurable(end: Offset, truncations: Int)
     case request(RaftRequest, token: RequestToken)
     case response(RaftResponse, to: RequestID)
-    /// No answer will come: the peer can't be reached, or did not understand.
+    /// The request failed: the peer is unreachable or rejected it.
     case requestFailed(RequestID)
     /// The connection to this node broke or was refused.
     case connectionLost(to: NodeID)
-    /// Stop leading, and tell the others who should follow.
+    /// Resign, and notify the voters of the preferred successors.
     case resign
-    /// Hand the leadership over to this voter, or to the best one; answered by `transferred`.
+    /// Transfer the leadership to this voter, or to the most caught-up one; completed by `transferred`.
     case transfer(to: NodeID?, RequestToken)
-    /// Make sure that this replica leads, as of now or later; answered by `readConfirmed` or
-    /// `readRefused`.
+    /// Confirm that this replica still leads; completed by `readConfirmed` or `readRefused`.
     case read(RequestToken)
-    /// A snapshot of ours, of committed records only, is durable.
+    /// A local snapshot of committed records is durable.
     case snapshotTaken(SnapshotID)
-    /// The snapshot that was fetched is durable and whole; it holds these voters.
+    /// The fetched snapshot is verified and durable, and contains these voters.
     case snapshotInstalled(SnapshotID, voters: VoterSet?)
-    /// The snapshot that is or was fetched could not be written, or is not whole.
+    /// The fetched snapshot could not be written, or failed verification.
     case snapshotFailed(SnapshotID)
 }
 
-/// What a replica's driver has to do, in this order.
+/// An action for the driver, which performs effects in order.
 package enum RaftEffect: Hashable, Sendable {
-    /// Make this durable, replacing what was there; then report `electionStatePersisted`.
-    /// Of several that wait, only the last need be written.
+    /// Durably replace the election state, then report `electionStatePersisted`; a later write may supersede it.
     case persistElectionState(ElectionState, write: UInt64)
     case send(RaftRequest, to: NodeID, id: RequestID)
     case answer(RequestToken, RaftResponse)
-    /// Answer a fetch with whole batches of the log in this range, as many as are wanted.
+    /// Respond to a fetch with whole batches from this range, up to the request's size limit.
     case answerFetch(RequestToken, FetchAnswer)
-    /// Too much waits already; fail the request.
+    /// Fail the request: it is invalid, or too many responses are held.
     case refuse(RequestToken)
     /// Append, as leader, the control batch that starts an epoch.
     case appendLeaderChange(LeaderChange)
@@ -50,9 +48,9 @@ package enum RaftEffect: Hashable, Sendable {
     case appendFetched([BatchSpan])
     /// Remove every record from this offset on.
     case truncateLog(to: Offset)
-    /// Drop the whole log: it is empty, and starts where the snapshot, which is durable, ends.
+    /// Discard the log, and restart it at the end of this durable snapshot.
     case resetLog(to: SnapshotID)
-    /// Hand the snapshot's state to whoever is told of committed records, in place of all before.
+    /// Replace the listener's state with the snapshot.
     case loadSnapshot(SnapshotID)
     /// Remove records below the snapshot's end, in whole segments.
     case advanceLogStart(to: SnapshotID)
@@ -61,39 +59,39 @@ package enum RaftEffect: Hashable, Sendable {
     case appendSnapshotChunk(SnapshotID, position: Int64, isLast: Bool)
     /// Delete the partial snapshot.
     case discardSnapshotDownload
-    /// Answer with at most so many bytes of the snapshot from `position` on, or with why not.
+    /// Respond with at most `maxBytes` of the snapshot from `position` on, or with an error.
     case answerSnapshot(RequestToken, SnapshotID, position: Int64, maxBytes: Int32)
     /// Everything below is committed.
     case advanceHighWatermark(to: Offset)
     case leaderChanged(NodeID?, epoch: LeaderEpoch)
-    /// Another voter set is in force.
+    /// The current voter set has changed.
     case votersChanged(VoterSet?)
-    /// This replica led when the read arrived: what was committed then is below the high watermark.
+    /// This replica led when the read arrived, so all records committed by then are below the high watermark.
     case readConfirmed(RequestToken)
-    /// This replica does not lead, or can't tell whether it still does.
+    /// This replica does not lead, or could not confirm that it does.
     case readRefused(RequestToken)
     case transferred(RequestToken, TransferOutcome)
-    /// The log is committed up to and including the first record of our own epoch.
+    /// The first record of this leader's epoch is committed.
     case startedLeading(epoch: LeaderEpoch)
     case stoppedLeading(epoch: LeaderEpoch)
-    /// Everything that this replica may have lost is there again, durably.
+    /// All records that this replica may have lost are durable again.
     case recovered
-    /// Nothing is safe any more; every later input is ignored.
+    /// A fatal error occurred; all later inputs are ignored.
     case halt(HaltReason)
 }
 
-/// The part of the log that answers a fetch.
+/// The log range and offsets from which the driver builds a fetch response.
 package struct FetchAnswer: Hashable, Sendable {
     package var epoch: LeaderEpoch
     package var leader: NodeID
     package var from: Offset
-    /// Exclusive; equal to `from` when there is nothing but a high watermark to tell.
+    /// Exclusive; equal to `from` if the response has no records.
     package var below: Offset
     package var highWatermark: Offset?
     package var logStartOffset: Offset
 }
 
-/// The record every leader's epoch begins with.
+/// The first record of every leader's epoch.
 package struct LeaderChange: Hashable, Sendable {
     package var leader: NodeID
     package var epoch: LeaderEpoch
@@ -102,22 +100,22 @@ package struct LeaderChange: Hashable, Sendable {
     package var grantingVoters: [NodeID]
 }
 
-/// What became of a wish to hand the leadership over.
+/// The outcome of a leadership transfer.
 package enum TransferOutcome: Hashable, Sendable {
-    /// This replica leads no more, and has asked that voter to campaign at once.
+    /// This replica has resigned, and asked that voter to start an election immediately.
     case handedOver(to: NodeID)
-    /// This replica does not lead; it says what it knows of the present epoch.
+    /// This replica does not lead; carries the current leader and epoch.
     case notLeader(NodeID?, epoch: LeaderEpoch)
     case notVoter
     /// There is no other voter.
     case noSuccessor
-    /// Another hand-over is under way.
+    /// Another transfer is in progress.
     case busy
-    /// The voter lacked so many records until the end; this replica goes on leading.
+    /// The successor was still this many records behind at the deadline; this replica remains the leader.
     case behind(records: Int64)
 }
 
-/// Why a replica refuses to go on.
+/// Why a replica has halted.
 package enum HaltReason: Hashable, Sendable {
     /// The leader's log contradicts records known to be committed.
     case committedRecordsDiverge(highWatermark: Offset, truncation: Offset)
@@ -127,6 +125,6 @@ package enum HaltReason: Hashable, Sendable {
 
 /// Why a record can't be proposed.
 package enum ProposeError: Error, Hashable, Sendable {
-    /// This replica does not lead that epoch; it says what it knows of the present one.
+    /// This replica does not lead that epoch; carries the current leader and epoch.
     case notLeader(NodeID?, epoch: LeaderEpoch)
 }

@@ -1,9 +1,8 @@
 package import Essentials
 
-/// One replica of the metadata log: a node together with the log directory it keeps it in.
+/// Identifies a replica of the metadata log by node id and directory id (KIP-853).
 ///
-/// A node that comes back with another disk is another replica (KIP-853). The directory is `nil`
-/// where it is not known.
+/// A node with a new disk is a different replica. The directory is `nil` if unknown.
 package struct ReplicaKey: Hashable, Sendable {
     package var id: NodeID
     package var directory: DirectoryID?
@@ -13,7 +12,7 @@ package struct ReplicaKey: Hashable, Sendable {
         self.directory = directory
     }
 
-    /// Whether both may be the same replica: one node, and no two known directories that differ.
+    /// Whether the node ids are equal, and the directories are equal or unknown.
     package func matches(_ other: ReplicaKey) -> Bool {
         guard id == other.id else { return false }
         guard let directory, let otherDirectory = other.directory else { return true }

@@ -1,22 +1,18 @@
 package import Essentials
 
-/// What a replica is in its current epoch.
+/// A replica's role in its current epoch.
 ///
-/// - `resigned`: led this epoch, perhaps before a restart, and must not lead it again. Becomes
-///   prospective when its time is up.
-/// - `unattached`: knows no leader; may have voted. A voter becomes prospective when its time is
-///   up, an observer asks the voters for the leader.
-/// - `prospective`: asks for pre-votes. With a majority it becomes a candidate of the next epoch;
-///   without one it goes back to the leader it knows, or asks again.
-/// - `candidate`: voted for itself, asks for votes. With a majority it becomes leader; without
-///   one, prospective.
-/// - `follower`: fetches from the leader of the epoch. Without success for a fetch timeout a voter
-///   becomes prospective, an observer unattached.
-/// - `leader`: won the epoch. Resigns when asked to, or when a majority stops fetching from it.
+/// - `resigned`: led this epoch, perhaps before a restart, and must not lead it again. Becomes prospective on timeout.
+/// - `unattached`: knows no leader; may have voted. A voter becomes prospective on timeout; an observer queries the
+///   voters for the leader.
+/// - `prospective`: requests pre-votes. With a majority it becomes a candidate in the next epoch; otherwise it returns
+///   to its last leader, or retries.
+/// - `candidate`: has voted for itself and requests votes. With a majority it becomes leader, otherwise prospective.
+/// - `follower`: fetches from the leader. On fetch timeout a voter becomes prospective, an observer unattached.
+/// - `leader`: won the epoch. Resigns on request, or when a majority stops fetching.
 ///
-/// From each of them a message of a higher epoch leads to follower, if it names the leader, or
-/// unattached. A replica that is not a voter is never resigned for long, and prospective, candidate
-/// or leader only until its own removal is committed.
+/// In any role, a message from a higher epoch leads to follower if it names the leader, otherwise to unattached. A
+/// non-voter is resigned only briefly, and is prospective, candidate or leader only until its removal is committed.
 package enum Role: Hashable, Sendable {
     case resigned(Resigned)
     case unattached(Unattached)
@@ -37,11 +33,11 @@ package enum Role: Hashable, Sendable {
     }
 }
 
-/// A request that is repeated until it is answered as wished.
+/// The state of a request that is retried until it succeeds.
 package struct Errand: Hashable, Sendable {
-    /// The request that waits for its answer.
+    /// The request in flight, if any.
     package var outstanding: RequestID?
-    /// When to send the request: for the first time, or again because no answer came.
+    /// When to send or resend the request.
     package var due: MonotonicTime
 
     static func due(_ time: MonotonicTime) -> Errand { Errand(outstanding: nil, due: time) }
@@ -49,39 +45,39 @@ package struct Errand: Hashable, Sendable {
 }
 
 package struct Resigned: Hashable, Sendable {
-    /// When to look for another leader.
+    /// When to leave this role.
     package var deadline: MonotonicTime
     package var preferredSuccessors: [NodeID]
-    /// The voters still to be told.
+    /// The EndQuorumEpoch request to each voter.
     package var notices: [NodeID: Errand]
 }
 
 package struct Unattached: Hashable, Sendable {
-    /// When to campaign; of no meaning on an observer.
+    /// When to start an election; unused on an observer.
     package var deadline: MonotonicTime
-    /// An observer's question who leads.
+    /// An observer's leader discovery request.
     package var search: Errand
 }
 
-/// One round of asking for votes or pre-votes.
+/// One round of vote or pre-vote requests.
 package struct Campaign: Hashable, Sendable {
     package enum Ballot: Hashable, Sendable {
         case granted
         case refused
-        /// No answer yet, or the voter can't be reached.
+        /// The voter has not responded yet, or is unreachable.
         case missing(isUnreachable: Bool)
     }
 
-    /// When the round is over.
+    /// When the round times out.
     package var deadline: MonotonicTime
-    /// The leader to go back to after a lost pre-vote.
+    /// The leader to return to after a lost pre-vote.
     package var leader: NodeID?
-    /// What every other voter has answered.
+    /// Each other voter's response.
     package var ballots: [NodeID: Ballot]
     package var errands: [NodeID: Errand]
-    /// The question to a bootstrap server who leads, since the known voters may all be gone.
+    /// The leader discovery request to a bootstrap server, in case all known voters are gone.
     package var search: Errand
-    /// Whether the round was already cut short because it can't be won.
+    /// Whether the deadline was already shortened because the round cannot be won.
     package var isHopeless = false
 
     func count(_ ballot: Ballot) -> Int {
@@ -92,21 +88,21 @@ package struct Campaign: Hashable, Sendable {
 package struct Follower: Hashable, Sendable {
     package enum LeaderHealth: Hashable, Sendable {
         case alive
-        /// The connection broke; the next fetch tells whether the leader is alive.
+        /// The connection broke; the next fetch shows whether the leader is alive.
         case connectionLost
-        /// It said that it leads no more.
+        /// The leader has reported that it no longer leads.
         case resigned
     }
 
     package let leader: NodeID
-    /// When to look for another leader.
+    /// When the fetch timeout expires.
     package var deadline: MonotonicTime
-    /// Whether a fetch has succeeded in this epoch: this is what "heard from the leader" means.
+    /// Whether a fetch from this leader has succeeded.
     package var hasFetched = false
     package var health = LeaderHealth.alive
     package var fetch: Errand
 
-    /// Whether the leader answers; until then it is only known by name.
+    /// Whether the leader responds to fetches.
     var hearsLeader: Bool { hasFetched && health == .alive }
 }
 
@@ -120,67 +116,66 @@ package struct Leader: Hashable, Sendable {
     /// The other voters.
     package var voters: [NodeID: ReplicaProgress]
     package var observers: [ReplicaKey: ReplicaProgress] = [:]
-    /// Fetches that wait for something to answer, one a replica.
+    /// Fetches that wait for new data, at most one per replica.
     package var parked: [ReplicaKey: ParkedFetch] = [:]
-    /// The voters still to be told that we lead.
+    /// The BeginQuorumEpoch request to each voter.
     package var notices: [NodeID: Errand]
     package var transfer: Transfer?
     /// Reads that wait for the next round.
     package var waitingReads: [RequestToken] = []
     package var readRound: ReadRound?
 
-    /// What is known of a voter, or of one that was removed and goes on as an observer.
+    /// Returns the progress of a voter, including one that was removed and is now an observer.
     func progress(of voter: Voter) -> ReplicaProgress? {
         voters[voter.id]
             ?? observers.first { voter.isSame(as: $0.key) }?.value
     }
 }
 
-/// A leadership that is handed over once the successor holds everything.
+/// A leadership transfer that waits for the successor to catch up.
 package struct Transfer: Hashable, Sendable {
     package var successor: NodeID
     package var token: RequestToken
     package var deadline: MonotonicTime
 }
 
-/// A question to the voters, sent after these reads arrived, whether they know of a newer epoch.
+/// A round of BeginQuorumEpoch requests, sent after these reads arrived, that confirms the leadership.
 package struct ReadRound: Hashable, Sendable {
     package var tokens: [RequestToken]
-    /// The voters that are still in our epoch.
+    /// The voters that are still in this epoch.
     package var confirmed: Set<NodeID> = []
     package var errands: [NodeID: Errand]
-    /// When to give up: voters may reach us that we can't reach.
+    /// When the round fails; needed because the voters may reach this leader while it cannot reach them.
     package var deadline: MonotonicTime
 }
 
-/// A snapshot on its way from the leader.
+/// A snapshot that is being fetched from the leader.
 package struct SnapshotDownload: Hashable, Sendable {
     package let snapshot: SnapshotID
-    /// Whose snapshot it is: another leader's may differ in its bytes.
+    /// The source of the snapshot; another leader's copy may differ byte for byte.
     package let leader: NodeID
     package let epoch: LeaderEpoch
-    /// So many bytes are held.
+    /// The number of bytes received.
     package var position: Int64 = 0
-    /// In bytes; unknown until the first piece came.
+    /// In bytes; `nil` until the first chunk arrives.
     package var size: Int64?
 
-    /// Whether all is here, and being verified.
+    /// Whether all bytes were received and are being verified.
     package var isComplete: Bool { position == size }
 }
 
-/// What a leader knows of another replica in this epoch.
+/// A replica's progress in this epoch, as tracked by the leader.
 package struct ReplicaProgress: Hashable, Sendable {
-    /// The directory it fetched with; another one under the same id is another replica.
+    /// The directory id in its fetches.
     package var directory: DirectoryID?
-    /// The replica holds everything below, a voter on stable storage; unknown until its first valid
-    /// fetch.
+    /// The replica's log end offset, durable if it is a voter; `nil` until its first valid fetch.
     package var endOffset: Offset?
     package var lastFetch: MonotonicTime?
-    /// When the replica last held everything that the leader had at that time.
+    /// When the replica last had the leader's whole log.
     package var lastCaughtUp: MonotonicTime?
     /// The leader's log end at `lastFetch`.
     package var leaderEndAtLastFetch: Offset = 0
-    /// Whether its last fetch said that its records are on stable storage.
+    /// Whether its last fetch declared its records durable.
     package var isDurable = false
 }
 

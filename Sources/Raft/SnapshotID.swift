@@ -1,6 +1,6 @@
 package import Essentials
 
-/// Names a snapshot: the state after exactly the records below `endOffset` (KIP-630).
+/// Identifies a snapshot: the state after exactly the records below `endOffset` (KIP-630).
 package struct SnapshotID: Hashable, Sendable {
     /// Exclusive.
     package var endOffset: Offset

@@ -1,31 +1,31 @@
 package import Essentials
 
-/// A change of the voter set: of one voter, through the log.
+/// A change of one voter, replicated through the log.
 package enum VoterChange: Hashable, Sendable {
-    /// The replica has to observe the log, and to hold what the leader does.
+    /// The replica must be a caught-up observer.
     case add(Voter)
-    /// Without a directory, whichever voter has this id.
+    /// Without a directory, removes the voter with this node id.
     case remove(id: NodeID, directory: DirectoryID?)
-    /// The same replica listens elsewhere.
+    /// Changes a voter's address.
     case update(Voter)
 }
 
 /// Why the voter set can't be changed, or not yet.
 package enum VoterChangeError: Error, Hashable, Sendable {
-    /// This replica does not lead; it says what it knows of the present epoch.
+    /// This replica does not lead; carries the current leader and epoch.
     case notLeader(NodeID?, epoch: LeaderEpoch)
     /// The last change, at this offset, is not committed yet.
     case pending(offset: Offset)
     /// Nothing of this leader's epoch is committed yet.
     case notReady
-    /// This voter has the id already.
+    /// This voter already has the node id.
     case alreadyVoter(Voter)
     case notVoter
-    /// No replica with exactly this id and directory has fetched of late.
+    /// No replica with this node id and directory id has fetched recently.
     case notObserving
-    /// The replica keeps nothing on stable storage: its votes and fetches prove nothing.
+    /// The replica does not keep its state on stable storage.
     case notDurable
-    /// The replica lacks so many records that it would hold up commits.
+    /// The replica is this many records behind, and would delay commits.
     case behind(records: Int64)
     /// No voter would be left.
     case lastVoter
@@ -33,6 +33,6 @@ package enum VoterChangeError: Error, Hashable, Sendable {
     case noLiveMajority(of: VoterSet, live: [NodeID])
     /// The voter that another directory is to replace still fetches, or leads.
     case replacedVoterIsLive(Voter)
-    /// No directory was named, and several fetch under this node id.
+    /// No directory was specified, and several fetch with this node id.
     case ambiguousDirectory([DirectoryID])
 }

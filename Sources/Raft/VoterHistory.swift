@@ -1,65 +1,62 @@
 package import Essentials
 
-/// The voter sets that a replica's snapshot and log hold, by the offset of their records.
+/// The voter sets in a replica's snapshot and log, by record offset.
 ///
-/// The newest is in force from the moment it is appended, committed or not; when its record is
-/// truncated the one before it is again (KIP-853).
+/// R15: the newest set takes effect when it is appended, and truncating it restores the previous one (KIP-853).
 package struct VoterHistory: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         package var offset: Offset
         package var voters: VoterSet
     }
 
-    /// The set below all records: of the newest snapshot, or as the directory was formatted.
+    /// The set before all entries, from the newest snapshot or the bootstrap snapshot.
     package private(set) var base: VoterSet?
     /// At or above the record of `base` and below all entries; `nil` if `base` was never in a log.
     package private(set) var baseOffset: Offset?
-    /// Sets whose records are in the log; their offsets rise.
+    /// The sets in the log, by increasing offset.
     package private(set) var entries: [Entry] = []
 
-    /// - Parameter baseOffset: the end of the snapshot that holds `base`; `nil` for the one that a
-    ///   directory is formatted with, whose set the first leader still has to write into the log.
+    /// - Parameter baseOffset: the end of the snapshot that holds `base`; `nil` for the bootstrap snapshot, whose set
+    ///   the first leader must write to the log.
     package init(base: VoterSet?, baseOffset: Offset?) {
         self.base = base
         self.baseOffset = baseOffset
     }
 
-    /// The set in force; `nil` if this replica has not learned of any.
+    /// The set in effect; `nil` if none is known.
     package var current: VoterSet? { entries.last?.voters ?? base }
 
-    /// Where the set in force was written; `nil` if it is in no log.
+    /// The offset of the current set; `nil` if it is not in the log yet.
     package var currentOffset: Offset? { entries.last?.offset ?? baseOffset }
 
-    /// The set that was in force before the newest voter set in the log.
+    /// The set that preceded the newest one in the log.
     package var previous: VoterSet? { entries.dropLast().last?.voters ?? base }
 
-    /// The set that the records below `offset` end with.
+    /// Returns the set in effect after the records below `offset`.
     package func set(before offset: Offset) -> VoterSet? {
         entries.last { $0.offset < offset }?.voters ?? base
     }
 
-    /// Notes the set in the record at `offset`.
-    ///
-    /// A set that is older than `base` changes nothing.
+    /// Adds the set in the record at `offset`, unless it is older than `base`.
     package mutating func append(_ voters: VoterSet, at offset: Offset) {
         if let baseOffset, offset < baseOffset { return }
         truncate(to: offset)
         entries.append(Entry(offset: offset, voters: voters))
     }
 
-    /// Forgets the sets in records at or above `offset`.
+    /// Removes the sets at or above `offset`.
     package mutating func truncate(to offset: Offset) {
         while let last = entries.last, last.offset >= offset { entries.removeLast() }
     }
 
-    /// The log was replaced by a snapshot with this set.
+    /// Replaces the history with the set of an installed snapshot.
     package mutating func reset(to voters: VoterSet?, at snapshot: SnapshotID) {
         base = voters
         baseOffset = snapshot.endOffset
         entries = []
     }
 
-    /// Records below `offset` are removed from the log; a snapshot that ends there holds the set.
+    /// Folds the entries below `offset`, the new log start offset, into `base`.
     package mutating func trim(before offset: Offset) {
         while let first = entries.first, first.offset < offset {
             base = first.voters

@@ -1,37 +1,32 @@
 package import Essentials
 
-/// What a voter's disk says of the time before it was started.
+/// Whether a voter's persistent state is known to be intact, or may have been lost (R16).
 ///
-/// Raft relies on voters that forget nothing: a record is committed because a majority holds it, and any
-/// later majority has one of those among it that votes for no log without the record. A voter whose disk
-/// was emptied, and formatted again with the ids that it had, looks like a voter of a new cluster. It
-/// would vote for any log. So a voter does not vote before it is certain that it can do no harm:
+/// Raft assumes that voters lose nothing: a committed record is on a majority, so any later majority includes a voter
+/// that rejects logs without it. A wiped disk that was reformatted with its old ids looks like a voter of a new
+/// cluster, and would vote for any log. So a voter with unknown state votes only when one of these holds:
 ///
-/// - It has followed a leader, and holds durably all that this leader then knew to be committed. The
-///   leader was elected without it, so its log is complete; and the leader stopped counting on what the
-///   voter had held before when it answered the voter's first fetch. What the voter holds counts for
-///   commits from that first fetch on, since it does hold that.
-/// - Or so many voters are without a past that the others can elect nobody. Then the cluster is new; or
-///   that many disks were emptied at once, and there are no votes that can be relied on. What there is to
-///   be had is the newest log of those that are left, so it votes for none that lacks what it has heard of.
+/// - It has followed a leader, and durably holds all that this leader then knew to be committed. That leader was
+///   elected without it, so its log is complete, and the voter's first fetch replaced its earlier acknowledgements.
+///   From that fetch on, the voter's records count for commits.
+/// - So many voters have unknown state that the others are no majority. Then the cluster is new, or too many disks were
+///   wiped for any election to be safe. The best result is the newest surviving log, so the voter rejects logs that are
+///   older than one that an intact voter has reported.
 ///
-/// A voter whose disk is formatted for a quorum of one has nobody to ask, and always takes itself for
-/// new.
+/// A single-voter quorum has no peers to ask, and always considers itself new.
 ///
-/// The epochs in which the voter has voted are forgotten as well. A leader of an earlier epoch that the
-/// voter follows might not know yet that it was replaced with the help of that vote. It resigns without
-/// a majority, within `RaftConfig.checkQuorumTimeout`, and emptying and formatting a disk takes longer.
+/// The voter's earlier votes are lost too, so it might follow a stale leader that it helped to replace. That leader
+/// resigns within `RaftConfig.checkQuorumTimeout`; wiping and formatting a disk takes longer.
 package enum VoterPast: String, Hashable, Sendable {
-    /// The voter's epoch and votes are those that it wrote last.
+    /// The voter has its last persisted epoch and vote.
     case known
-    /// The disk is as formatted, or lacks the file that tells: it may be new, or have held anything.
+    /// The disk is freshly formatted or lacks the state file: the voter may be new, or have lost its state.
     case unknown
-    /// Unknown, and whoever runs the cluster has said that what it held is lost for good: it votes for a
-    /// candidate that has a past.
+    /// Unknown, and an operator has accepted the loss: the voter votes for candidates with intact state.
     case waived
 }
 
-/// What another voter said of its past, and of its log.
+/// What another voter reported about its state and log.
 struct PastOfOther: Hashable, Sendable {
     var isKnown: Bool
     var logEnd: EpochEnd
@@ -39,23 +34,24 @@ struct PastOfOther: Hashable, Sendable {
 }
 
 extension RaftNode {
-    /// Whether so many voters are without a past that the others can elect nobody.
+    /// Whether so many voters have unknown state that the others are no majority.
     private var isPastOfFew: Bool {
         guard let voterSet else { return false }
         let without = voterSet.ids.count { $0 == local.id || pasts[$0]?.isKnown == false }
         return voterSet.count - without < voterSet.majority
     }
 
-    /// Whether this replica's vote may count for a log that ends like this.
+    /// Whether this replica may vote for a log with this end.
     ///
-    /// What it has acknowledged binds it, though it may be lost here: it goes by the end that was noted.
-    /// So its votes are those that it would give if nothing were lost.
+    /// R11: the acknowledged end applies even if those records were lost, so the replica grants only votes that its
+    /// intact log would have granted.
     func mayElect(logEndingAt endOffset: Offset, epoch: LeaderEpoch, hasPast: Bool?) -> Bool {
         if let lostEnd, !breaks(.forgetAcknowledgedRecords),
             (epoch, endOffset) < (lostEnd.epoch, lostEnd.endOffset)
         {
             return false
         }
+        // R16: a reformatted voter follows a leader before it votes. See `VoterIntegrity` for the exceptions.
         guard election.past != .known, !breaks(.voteWithoutPast) else { return true }
         if election.past == .waived, hasPast == true { return true }
         return isPastOfFew
@@ -64,23 +60,21 @@ extension RaftNode {
             }
     }
 
-    /// Whether its own vote counts when it campaigns.
-    ///
-    /// If not, it may still be elected by a majority of the others.
+    /// Whether this replica's own vote counts; if not, a majority of the others can still elect it.
     var mayElectItself: Bool {
         mayElect(
             logEndingAt: log.endOffset, epoch: log.lastEpoch, hasPast: election.past == .known)
     }
 
-    /// Whether each of the other voters has a past, for those that have said so since `start`.
+    /// Returns whether each other voter's state is intact, for those that have reported since `start`.
     ///
-    /// Older reports are no evidence: every voter of a new cluster reports none in the first election.
+    /// Older reports are no evidence: every voter of a new cluster reports unknown state in the first election.
     package func pastsOfVoters(since start: MonotonicTime) -> [NodeID: Bool] {
         pasts.filter { $0.value.reportedAt >= start && voterSet?[$0.key] != nil }
             .mapValues(\.isKnown)
     }
 
-    /// Whether this replica may lack something that it once acknowledged.
+    /// Whether this replica may lack records that it once acknowledged.
     package var isIncomplete: Bool { lostEnd != nil || election.past != .known }
 
     mutating func notePast(
@@ -92,8 +86,7 @@ extension RaftNode {
         pasts[replica] = PastOfOther(isKnown: isKnown, logEnd: logEnd, reportedAt: now)
     }
 
-    /// Once everything below `committed`, which a leader knew to be committed when it answered a fetch,
-    /// is durable here, nothing is missing any more.
+    /// Sets the recovery target to a leader's high watermark; recovery ends when the log is durable up to it.
     mutating func noteCommitted(_ committed: Offset) {
         guard isIncomplete, recoveryEnd == nil else { return }
         recoveryEnd = committed

@@ -1,21 +1,21 @@
-/// Safety rules that tests can switch off, to show that the simulated clusters notice.
+/// Safety rules that tests can disable to prove that the simulated clusters detect the violation.
 ///
-/// Only debug builds, which is to say tests, have the switch: `PartitionLeader.Configuration.brokenRule`.
+/// Only debug builds have the switch, `PartitionLeader.Configuration.brokenRule`.
 package enum BrokenRule: String, Sendable, CaseIterable {
     /// The high watermark follows the leader's own log.
     case commitAlone
-    /// What is appended counts before it is on the leader's disk.
+    /// The leader counts its records before they are durable.
     case countUnsynced
-    /// A follower's position counts in place of its durable end.
+    /// A follower's fetch offset counts instead of its durable end.
     case countPositions
-    /// A follower is let into the ISR whatever it lacks.
+    /// A follower joins the ISR before it has caught up.
     case joinTooEarly
-    /// Nobody is waited for whom a proposal drops, before the controller has accepted it.
+    /// An ISR shrink takes effect before the controller has accepted it.
     case dropAtOnce
-    /// Records are committed with too few replicas in sync.
+    /// Records are committed below min ISR.
     case commitBelowMinISR
-    /// A follower whose log has other records is served from its position.
+    /// A diverged follower is served from its fetch offset.
     case serveDiverged
-    /// What a follower says in another leader epoch counts.
+    /// Fetches from other leader epochs count.
     case countOldEpochs
 }

@@ -1,18 +1,16 @@
 package import Essentials
 
-/// Whether a replica whose log is damaged may cut off what is bad, and from whom it then fetches the records
-/// again.
+/// Decides whether a replica may truncate its corrupt log, and from which leader it refetches the records.
 ///
-/// What is left of the log could be the last copy, so nothing is given up before three things are certain:
-/// the controller counts on this replica neither as in sync nor as eligible to lead; the assignment that
-/// this broker goes by says so too, since it may be old; and the leader runs and has what would be cut off.
+/// The remaining log could be the last copy, so it is truncated only when the controller has removed this replica from
+/// the ISR and ELR, this broker's possibly stale assignment agrees, and a live leader has the records.
 package struct DamageRepair: Equatable, Sendable {
     /// This broker.
     package var local: NodeID
     package var assignment: PartitionAssignment
-    /// Whether the controller has answered that it knows of the damage.
+    /// Whether the controller has acknowledged the corruption.
     package var isKnown: Bool
-    /// Whether records are missing at the end and nothing is left of them, so that nothing is cut off.
+    /// Whether only the tail is missing, so that truncation removes nothing.
     package var removesNothing: Bool
 
     package init(
@@ -25,11 +23,11 @@ package struct DamageRepair: Equatable, Sendable {
     }
 
     package enum Verdict: Equatable, Sendable {
-        /// Somebody may still rely on what is left of the log.
+        /// The remaining log may still be needed.
         case keep
-        /// Ask the leader whether it has what would be cut off.
+        /// Ask the leader whether it has the records that would be truncated.
         case ask(NodeID)
-        /// Cut the log, and follow the leader.
+        /// Truncate the log and follow the leader.
         case cut(from: NodeID)
     }
 
@@ -44,18 +42,18 @@ package struct DamageRepair: Equatable, Sendable {
             !assignment.isr.contains(local), !assignment.eligibleLeaderReplicas.contains(local),
             assignment.offlineReplicas.contains(local)
         else { return .keep }
-        // Where nothing would be cut off, the leader need not have anything. It may have no record yet, and
-        // take none before this replica is back in sync.
+        // If nothing would be removed, the leader need not have any records. Its log may be empty, and accept no writes
+        // until this replica is back in sync.
         return removesNothing ? .cut(from: leader) : .ask(leader)
     }
 }
 
 extension PartitionFollower.Position {
-    /// What the leader is asked before a damaged log is cut at `end`: as by a follower whose log ends there.
+    /// Creates the fetch position that probes the leader before a corrupt log is truncated to `end`.
     ///
-    /// From before anything is cut off the leader takes this replica to have no more. It is told of no high watermark,
-    /// so that it has something to answer also where its own log ends at `end`, and nothing new comes.
-    /// - Parameter lastEpoch: that of the last record below `end`.
+    /// The leader thus stops counting on the records above `end` before they are removed. The position has no high
+    /// watermark, so the leader responds even if its own log ends at `end`.
+    /// - Parameter lastEpoch: the epoch of the last record below `end`.
     package init(
         ofLogCutAt end: Offset, lastEpoch: LeaderEpoch, logStartOffset: Offset,
         leaderEpoch: LeaderEpoch
@@ -66,31 +64,30 @@ extension PartitionFollower.Position {
     }
 }
 
-/// What the leader's answer means for a damaged log.
+/// What the leader's response to the probe means for a corrupt log.
 ///
-/// The leader is asked as by a follower whose log ends where the damage begins: `Position.init(ofLogCutAt:)`.
+/// The probe is a fetch from the offset where the corruption starts.
 package enum RepairAnswer: Equatable, Sendable {
     package enum Content: Equatable, Sendable {
-        /// The leader serves from that offset on.
+        /// The leader can serve from that offset.
         case served(hasRecords: Bool)
-        /// The logs part below that offset, and have nothing in common above this one.
+        /// The logs diverge below that offset, and share nothing above `commonEnd`.
         case diverging(commonEnd: Offset)
         case outOfRange
         case failed
     }
 
-    /// The leader has the records, or deleted them: cut the log.
+    /// The leader has the records, or has deleted them: truncate the log.
     case cut
-    /// More of the log is bad than was known: ask again with this end.
+    /// The log diverges earlier: probe again from this offset.
     case askFrom(Offset)
     /// Nothing shows that the leader has the records.
     case keep
 
     /// - Parameters:
-    ///   - damage: from where on the log is damaged.
-    ///   - logStartOffset: where the damaged log starts.
-    ///   - highWatermark: up to where records are known here to be committed.
-    ///   - leadersHighWatermark, leadersLogStart: what the leader says of itself.
+    ///   - corruptOffset: where the corruption starts.
+    ///   - logStartOffset, highWatermark: those of the corrupt log.
+    ///   - leadersHighWatermark, leadersLogStart: those that the leader reports.
     package init(
         _ content: Content, damage: Offset, logStartOffset: Offset, highWatermark: Offset,
         leadersHighWatermark: Offset, leadersLogStart: Offset
@@ -99,16 +96,16 @@ package enum RepairAnswer: Equatable, Sendable {
         case .served(let hasRecords):
             self = hasRecords || leadersHighWatermark >= highWatermark ? .cut : .keep
         case .diverging(let commonEnd):
-            // A follower would truncate to there; here only the question is changed.
+            // A follower would truncate to there; here only the probe moves.
             self =
                 commonEnd < damage && damage > logStartOffset
                 ? .askFrom(max(commonEnd, logStartOffset)) : .keep
         case .outOfRange:
             if leadersLogStart > damage {
-                // Retention has passed what is left here.
+                // Retention on the leader has passed the intact records.
                 self = .cut
             } else {
-                // The leader has nothing as old as what is left here, so that not one record is common.
+                // The leader has no epoch as old as the intact records, so the logs share nothing.
                 self = damage > logStartOffset ? .askFrom(logStartOffset) : .keep
             }
         case .failed:

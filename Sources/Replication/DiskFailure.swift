@@ -2,13 +2,13 @@
 package enum DiskFailure: Equatable, Sendable {
     /// The replicas in the failed directories are offline, and the broker serves the others.
     case brokerGoesOn
-    /// The directory that the broker needs has failed, or none is left.
+    /// The required directory has failed, or all have.
     case brokerStops
 
     /// One of the broker's log directories that could be opened.
     package struct Directory: Equatable, Sendable {
         package var hasFailed: Bool
-        /// Whether the broker can't do without it, since it keeps the metadata log there.
+        /// Whether it holds the metadata log, which the broker needs.
         package var isRequired: Bool
 
         package init(hasFailed: Bool, isRequired: Bool) {

@@ -1,20 +1,18 @@
 package import Essentials
 
-/// What a follower says of itself with each fetch.
+/// The state that a follower reports with each fetch.
 package struct FollowerFetch: Equatable, Sendable {
     package var follower: NodeID
     package var brokerEpoch: BrokerEpoch
-    /// The leader epoch the follower is in.
     package var leaderEpoch: LeaderEpoch
-    /// The offset asked for: everything below is appended at the follower.
+    /// The fetch offset, which is the follower's log end offset.
     package var position: Offset
     /// The newest epoch in the follower's log; `none` for an empty log.
     package var lastFetchedEpoch: LeaderEpoch
     /// Everything below is on stable storage at the follower; never past `position`.
     package var durableEnd: Offset
-    /// Where the follower's log starts; `nil` if that is not told.
+    /// `nil` if the follower did not report it.
     package var logStartOffset: Offset?
-    /// The high watermark the follower knows.
     package var highWatermark: Offset
 
     package init(
@@ -33,10 +31,9 @@ package struct FollowerFetch: Equatable, Sendable {
     }
 }
 
-/// The last offset, exclusive, that a log holds of an epoch, or of the newest one before it
-/// (KIP-101, KIP-279).
+/// The end offset of an epoch in a log, or of the newest epoch before it (KIP-101, KIP-279).
 ///
-/// `epoch` is `none` when the log holds nothing that old.
+/// `epoch` is `none` if the log has no epoch that old.
 package struct EpochEnd: Equatable, Sendable {
     package var epoch: LeaderEpoch
     package var endOffset: Offset
@@ -47,11 +44,11 @@ package struct EpochEnd: Equatable, Sendable {
     }
 }
 
-/// How a leader answers a follower's fetch.
+/// The leader's decision on a follower's fetch.
 package enum FetchVerdict: Equatable, Sendable {
-    /// The logs agree below the position: send what comes next, if anything.
+    /// The logs match below the fetch offset: send the following records, if any.
     case serve
-    /// The logs part before the position; the follower compares epochs and truncates.
+    /// The logs diverge below the fetch offset; the follower must truncate.
     case diverging(EpochEnd)
     case refused(Refusal)
 
@@ -61,14 +58,13 @@ package enum FetchVerdict: Equatable, Sendable {
         /// The follower is in a newer leader epoch: this leader has been replaced, or is about to learn
         /// of its own newer epoch.
         case unknownLeaderEpoch
-        /// The sender is no replica of this partition, as far as this leader knows.
+        /// The sender is not in this leader's replica list.
         case notAReplica
         /// A newer incarnation of the sender is known.
         case staleBrokerEpoch
-        /// The sender claims a registration that this leader's metadata do not have yet: it should try
-        /// again, and nothing is known of it until then.
+        /// The sender's registration is not in this leader's metadata yet; the sender should retry.
         case unknownBrokerEpoch
-        /// The position is outside the leader's log and no epoch says where to go on.
+        /// The fetch offset is outside the leader's log, and no common epoch exists.
         case offsetOutOfRange
     }
 }

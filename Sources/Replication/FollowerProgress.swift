@@ -1,35 +1,34 @@
 import Essentials
 
-/// What a leader knows of one follower in the current leader epoch.
+/// One follower's progress in the current leader epoch, as tracked by the leader.
 struct FollowerProgress: Equatable, Sendable {
     /// Set by the first fetch in this leader epoch; nothing of an earlier epoch is trusted.
     private(set) var brokerEpoch: BrokerEpoch?
-    /// Everything below is appended at the follower.
+    /// The follower's last fetch offset.
     private(set) var position: Offset?
-    /// Where the follower's log starts.
     private(set) var logStartOffset: Offset?
     /// Everything below counts towards the high watermark and for joining the ISR.
     private(set) var countedEnd: Offset?
-    /// When the leader's log last ended where the follower's counted log ends now, or earlier.
+    /// The last time at which the leader's log end was at or below the follower's current `countedEnd`.
     private(set) var caughtUpAt: MonotonicTime?
-    /// The log end at some moment; once the follower counts up to it, it was caught up at that moment.
+    /// A past log end; once the follower reaches it, the follower counts as caught up as of that time.
     private var mark: (time: MonotonicTime, end: Offset)?
 
-    /// A member of the ISR starts an epoch as caught up, so that it has the full lag time to show itself.
+    /// An ISR member starts the epoch as caught up, so that it has the full lag time for its first fetch.
     init(isInSync: Bool, logEnd: Offset, now: MonotonicTime) {
         if isInSync { startLagTime(logEnd: logEnd, now: now) }
     }
 
-    /// Counts the follower as caught up now, unless it has been before.
+    /// Starts the lag timer, unless it is already running.
     mutating func startLagTime(logEnd: Offset, now: MonotonicTime) {
         guard caughtUpAt == nil else { return }
         caughtUpAt = now
         mark = (now, logEnd)
     }
 
-    /// The follower was there at `time`, and what it told last still held.
+    /// Records that the follower was connected at `time`, and its last fetch was still current.
     ///
-    /// Of one that has everything this says as much as another fetch would; one that is behind has to catch up.
+    /// For a caught-up follower this is equivalent to another fetch; for a lagging one it changes nothing.
     mutating func confirm(at time: MonotonicTime, logEnd: Offset) {
         guard let countedEnd, countedEnd >= logEnd, let caughtUpAt, time > caughtUpAt else {
             return
@@ -50,8 +49,8 @@ struct FollowerProgress: Equatable, Sendable {
             caughtUpAt = now
             mark = (now, logEnd)
         } else if let mark, countedEnd < mark.end {
-            // Still on the way to the mark. Moving it with each fetch would let a busy leader outrun a
-            // follower that is never more than a moment behind.
+            // Keep the mark until the follower reaches it. Moving it with each fetch would let a busy leader outrun a
+            // follower that is only slightly behind.
         } else {
             if let mark { caughtUpAt = mark.time }
             mark = (now, logEnd)

@@ -1,19 +1,18 @@
-/// What it means that the log of a partition which is assigned to this broker is in none of its usable
-/// directories, and that none of them knows of it.
+/// Why the log of an assigned partition is in no usable log directory, and none has a record of it.
 package enum LogAbsence: Equatable, Sendable {
-    /// The log was never made, or a power failure took it before it held anything that anybody relied on.
+    /// The log was never created, or a power failure removed it before it held any acknowledged record.
     case new
-    /// The log is in a directory that can't be used now.
+    /// The log is in an offline directory.
     case offline
-    /// There was a log, and there may have been records: it was in a directory that is gone, or the replica was
-    /// taken from this broker after the metadata that there are now.
+    /// A log existed and may have had records: its directory is gone, or the replica was removed from this broker in
+    /// metadata newer than the current one.
     case lost
 
     /// - Parameters:
     ///   - wasAssignedBefore: the partition was assigned to this broker when it registered.
-    ///   - hasUnusableDirectories: some of the directories can't be used.
-    ///   - hasLostDirectories: the controller knows of others that this broker had.
-    ///   - mayMetadataBeOlder: as in `LogFates`: they may count on a log that was deleted since.
+    ///   - hasUnusableDirectories: some directories are offline.
+    ///   - hasLostDirectories: the controller knows of directories that this broker no longer has.
+    ///   - mayMetadataBeOlder: the metadata may be from a backup, and list a log that was deleted since.
     package init(
         wasAssignedBefore: Bool, hasUnusableDirectories: Bool, hasLostDirectories: Bool,
         mayMetadataBeOlder: Bool

@@ -1,12 +1,12 @@
 package import Essentials
 
-/// One partition as the controller has decided it: who replicates it, who is in sync, who leads.
+/// A partition's replicas, ISR and leader, as decided by the controller.
 package struct PartitionAssignment: Equatable, Sendable {
     package var replicas: [NodeID]
     package var isr: [NodeID]
-    /// Replicas outside the ISR that hold everything committed all the same (KIP-966).
+    /// Replicas outside the ISR that still hold all committed records (KIP-966).
     package var eligibleLeaderReplicas: [NodeID]
-    /// Those of them that lead only after the controller has compared their logs.
+    /// The ELR members that may lead only after the controller has compared their logs (C9).
     package var unprovenReplicas: [NodeID] = []
     /// Replicas whose logs can't be used: none may be in the ISR.
     package var offlineReplicas: [NodeID]
@@ -31,24 +31,23 @@ package struct PartitionAssignment: Equatable, Sendable {
         self.partitionEpoch = partitionEpoch
     }
 
-    /// Whether `broker`, which is starting, has to know what state its log is in before it serves.
+    /// Whether a starting broker must open and check this log before it is unfenced.
     ///
-    /// As soon as it serves, the controller may let it lead a partition that nobody leads, or of which it may hold
-    /// all that was committed. Other replicas can lose their claim to lead by that, even if this log then turns out
-    /// to be damaged or gone. Wherever else the broker has a replica, that counts for nothing until the leader has
-    /// let it into the ISR, which takes an open log.
+    /// Once unfenced, the broker may be elected for a leaderless partition, or one whose ISR or ELR it is in. That can
+    /// cost other replicas their eligibility, even if this log then proves corrupt or missing. Its other replicas count
+    /// only after they join the ISR, which requires an open log.
     package func isAwaited(from broker: NodeID) -> Bool {
         leader == nil || isr.contains(broker) || eligibleLeaderReplicas.contains(broker)
     }
 
-    /// Whether `replica` is being added and copies the log, so that nothing waits for it yet.
+    /// Whether a reassignment is adding `replica`, and it is not in the ISR or ELR yet.
     package func isCopying(_ replica: NodeID) -> Bool {
         addingReplicas.contains(replica) && !isr.contains(replica)
             && !eligibleLeaderReplicas.contains(replica)
     }
 }
 
-/// What a leader must know of another broker before it lets it into the ISR.
+/// The broker state that a leader checks before it adds a replica to the ISR.
 package struct BrokerStatus: Equatable, Sendable {
     /// The epoch of the broker's newest registration.
     package var epoch: BrokerEpoch
@@ -61,7 +60,7 @@ package struct BrokerStatus: Equatable, Sendable {
     }
 }
 
-/// The ISR a leader asks the controller for (KIP-497).
+/// An ISR change that a leader requests from the controller (AlterPartition, KIP-497).
 package struct ISRProposal: Equatable, Sendable {
     package struct Member: Hashable, Sendable {
         package var id: NodeID
@@ -73,12 +72,12 @@ package struct ISRProposal: Equatable, Sendable {
         }
     }
 
-    /// Tells this attempt from every other of the same leader.
+    /// Unique among this leader's proposals.
     package var attempt: UInt64
     package var leaderEpoch: LeaderEpoch
-    /// The state the proposal builds on: the controller refuses it once it has moved on.
+    /// The state that the proposal is based on; the controller rejects it if the epoch has changed.
     package var partitionEpoch: PartitionEpoch
-    /// The whole new ISR, by rising id, this leader included.
+    /// The complete new ISR, sorted by id, including this leader.
     package var isr: [Member]
 
     package init(
@@ -91,14 +90,13 @@ package struct ISRProposal: Equatable, Sendable {
     }
 }
 
-/// What became of an `ISRProposal`.
 package enum ISRProposalOutcome: Equatable, Sendable {
     /// Committed; the partition now has this ISR and partition epoch.
     case accepted(isr: [NodeID], leaderEpoch: LeaderEpoch, partitionEpoch: PartitionEpoch)
-    /// Certainly without effect, now and later: refused for its members, or never delivered.
+    /// Definitely not applied, now or later: rejected because of its members, or never delivered.
     case refused
-    /// Refused because the partition has changed in between; the metadata log will tell how.
+    /// Rejected because the partition has changed; the metadata log will deliver the new state.
     case outdated
-    /// No answer, or one that proves nothing: it may have been, or may yet be, accepted.
+    /// No response, or an inconclusive one: the proposal may have been, or may still be, accepted.
     case unknown
 }

@@ -1,12 +1,11 @@
 package import Essentials
 
-/// A follower of one partition in one leader epoch: what to ask the leader for, and what to do with
-/// its answers (KIP-101, KIP-279, KIP-595).
+/// The follower state machine of one partition in one leader epoch (KIP-101, KIP-279, KIP-595).
 ///
-/// It decides; the driver performs an `Action` on the log and reports the log's new ends. An answer
-/// counts only while the follower is still where it was when it asked.
+/// It decides what to fetch and how to handle each response. The driver performs the `Action` on the log and reports
+/// the new offsets.
 package struct PartitionFollower: Sendable {
-    /// What the next fetch says of this partition.
+    /// This partition's entry in the next fetch.
     package struct Position: Equatable, Sendable {
         package var leaderEpoch: LeaderEpoch
         package var offset: Offset
@@ -28,20 +27,20 @@ package struct PartitionFollower: Sendable {
         }
     }
 
-    /// A leader's answer for this partition.
+    /// The leader's fetch response for this partition.
     package struct Answer: Equatable, Sendable {
         package enum Content: Equatable, Sendable {
-            /// Record batches from `fetchOffset` on; `nil` when nothing new is there.
+            /// Record batches from `fetchOffset` on; `nil` if there are none.
             case batches(Batches?)
-            /// The logs part: the end at the leader of the newest epoch it shares, or may share.
+            /// The logs diverge; carries the leader's end of the newest epoch that they may share.
             case diverging(EpochEnd)
             /// The position is outside the leader's log, which starts at `logStartOffset`.
             case outOfRange
         }
         package var leaderEpoch: LeaderEpoch
-        /// The offset that was asked for.
+        /// The request's fetch offset.
         package var fetchOffset: Offset
-        /// The newest epoch below it, as told with the question.
+        /// The request's last fetched epoch.
         package var lastFetchedEpoch: LeaderEpoch
         package var highWatermark: Offset
         package var logStartOffset: Offset
@@ -60,7 +59,7 @@ package struct PartitionFollower: Sendable {
         }
     }
 
-    /// What a follower must know of a run of batches, in their order.
+    /// The offsets and epochs of a sequence of batches.
     package struct Batches: Equatable, Sendable {
         package var baseOffset: Offset
         package var endOffset: Offset
@@ -78,25 +77,24 @@ package struct PartitionFollower: Sendable {
     }
 
     package enum Action: Equatable, Sendable {
-        /// A late, repeated or foreign answer: nothing to do.
+        /// The response is stale, duplicated or from another epoch.
         case ignore
         /// Append the batches, then report `appended`.
         case append
-        /// Nothing to write; report what has changed with the high watermark.
+        /// Nothing to append, but the high watermark may have advanced.
         case nothingNew
-        /// Remove everything from this offset on, then report `truncated`. Possibly nothing but an epoch
-        /// without records, which must go too.
+        /// Truncate to this offset, then report `truncated`; this may remove only an empty epoch.
         case truncate(to: Offset)
-        /// Remove everything and start anew at this offset, then report `restarted`.
+        /// Truncate the log fully and restart it at this offset, then report `restarted`.
         case restart(at: Offset)
-        /// The batches break a rule: do not append, ask again.
+        /// The batches are invalid: discard them and fetch again.
         case refuse(Violation)
     }
 
     package enum Violation: Equatable, Sendable {
-        /// The batches start below, or run backwards from, the offset asked for.
+        /// The batches start below the fetch offset, or their offsets do not increase.
         case notContiguous
-        /// A batch is of a newer epoch than the leader's, or of an older one than our log's last.
+        /// A batch's epoch is newer than the leader's, or older than the log's last epoch.
         case impossibleEpoch(LeaderEpoch)
     }
 
@@ -105,11 +103,11 @@ package struct PartitionFollower: Sendable {
     package private(set) var logStartOffset: Offset
     package private(set) var logEndOffset: Offset
     package private(set) var durableEnd: Offset
-    /// The newest epoch in the log, one without records too; `none` for an empty log.
+    /// The newest epoch in the log, even if it has no records; `none` for an empty log.
     package private(set) var lastEpoch: LeaderEpoch
-    /// The smaller of the leader's and our log end; falls only when the leader's log demands it.
+    /// The smaller of the leader's high watermark and the log end offset; only truncation lowers it.
     package private(set) var highWatermark: Offset
-    /// The leader's high watermark, as last heard in this epoch.
+    /// The highest high watermark received in this epoch.
     private var leaderHighWatermark: Offset = 0
 
     package init(
@@ -136,25 +134,25 @@ package struct PartitionFollower: Sendable {
             durableEnd: durableEnd, logStartOffset: logStartOffset, highWatermark: highWatermark)
     }
 
-    /// Judges an answer.
+    /// Validates a fetch response and returns the action to take.
     ///
-    /// - Parameter epochEnd: our own log's end offset for an epoch.
+    /// - Parameter epochEnd: returns the local log's end offset for an epoch.
     package mutating func received(
         _ answer: Answer, epochEnd: (LeaderEpoch) -> EpochEnd
     ) -> Action {
-        // A late answer: of another leader epoch, or to a question asked before an append or truncation.
-        // The offset alone does not tell: a log that was cut can have grown back to its old length.
+        // P9: a response counts only if its epochs and offset are still the current ones. The offset alone is not
+        // enough: a truncated log can grow back to its old length.
         guard answer.leaderEpoch == leaderEpoch, answer.fetchOffset == logEndOffset,
             answer.lastFetchedEpoch == lastEpoch
         else { return .ignore }
         switch answer.content {
         case .diverging(let leaderEnd):
-            // Tells of epochs only: the leader's high watermark and log start are not taken from it.
+            // P7: truncate by leader epoch, never by high watermark. P8: a diverging response changes neither the high
+            // watermark nor the log start offset.
             return truncation(for: leaderEnd, ownEnd: epochEnd(leaderEnd.epoch))
         case .outOfRange:
-            // Our end is below the leader's start, so what lies between is gone for good; or our log is
-            // empty; or the leader holds nothing as old as our newest epoch, so that not one record can
-            // be common. Wherever epochs can be compared the answer is `diverging` instead.
+            // The local log ends below the leader's start, or is empty, or its newest epoch is older than all of the
+            // leader's. Whenever epochs can be compared, the response is `diverging` instead.
             return .restart(at: answer.logStartOffset)
         case .batches(let batches?):
             if let violation = violation(in: batches) { return .refuse(violation) }
@@ -167,12 +165,12 @@ package struct PartitionFollower: Sendable {
         }
     }
 
-    /// The committed records that `action` takes back; `nil` unless the leader was elected without them.
+    /// Returns the committed records that `action` removes; `nil` except after an unclean election.
     package func committedRecordsLost(by action: Action) -> Range<Offset>? {
         let end: Offset
         switch action {
         case .truncate(let offset): end = offset
-        // What is below was deleted by retention.
+        // Retention has deleted the records below.
         case .restart(let start): end = max(start, logStartOffset)
         case .ignore, .append, .nothingNew, .refuse: return nil
         }
@@ -180,8 +178,8 @@ package struct PartitionFollower: Sendable {
     }
 
     private func truncation(for leaderEnd: EpochEnd, ownEnd: EpochEnd) -> Action {
-        // Where we lack the leader's epoch, our newest older one ends at or before our next newer one:
-        // what lies above can't be the leader's. The next fetch asks about that older epoch.
+        // P6: the log becomes a prefix of the leader's. If it lacks the leader's epoch, the records after its newest
+        // older epoch cannot be the leader's. The next fetch then checks that older epoch.
         let common = min(leaderEnd.endOffset, ownEnd.endOffset, logEndOffset)
         guard ownEnd.epoch != .none, common >= logStartOffset else {
             return .restart(at: min(leaderEnd.endOffset, logStartOffset))
@@ -189,8 +187,9 @@ package struct PartitionFollower: Sendable {
         return .truncate(to: common)
     }
 
+    /// P10: batches must continue the log, with non-decreasing epochs no newer than the leader's.
     private func violation(in batches: Batches) -> Violation? {
-        // A log that starts where its leader's does may start within a batch.
+        // An empty log that starts at the leader's log start offset may start inside a batch.
         let startsWithin = logStartOffset == logEndOffset && batches.endOffset > logEndOffset
         guard batches.baseOffset >= logEndOffset || startsWithin,
             batches.endOffset > batches.baseOffset
@@ -204,7 +203,7 @@ package struct PartitionFollower: Sendable {
         return nil
     }
 
-    // MARK: What the driver did
+    // MARK: Reports from the driver
 
     package mutating func appended(to end: Offset, lastEpoch: LeaderEpoch) {
         invariant(end >= logEndOffset, "an append moved the log end from \(logEndOffset) to \(end)")
@@ -215,7 +214,7 @@ package struct PartitionFollower: Sendable {
     }
 
     package mutating func madeDurable(to end: Offset) {
-        // A flush that was under way when the log was truncated.
+        // Ignore a flush that started before a truncation.
         guard end <= logEndOffset else { return }
         durableEnd = max(durableEnd, end)
     }
@@ -227,7 +226,7 @@ package struct PartitionFollower: Sendable {
         logEndOffset = end
         durableEnd = min(durableEnd, newDurableEnd, end)
         self.lastEpoch = lastEpoch
-        // Only an unclean election can ask for this: committed records are in every clean leader.
+        // Only an unclean election lowers it (P2: every clean leader has all committed records).
         highWatermark = min(highWatermark, end)
     }
 
@@ -248,7 +247,7 @@ package struct PartitionFollower: Sendable {
         highWatermark = max(highWatermark, min(leaderHighWatermark, logEndOffset))
     }
 
-    /// Traps if the state contradicts itself; for the simulator, after every step.
+    /// Traps if the state is inconsistent; the simulator calls it after every step.
     package func checkInvariants() {
         invariant(
             logStartOffset <= highWatermark && highWatermark <= logEndOffset

@@ -1,8 +1,10 @@
 package import Essentials
 
 extension PartitionLeader {
-    /// All the high watermark waits for: the ISR and the eligible leader replicas as the controller
-    /// has, or may by now have, committed them.
+    /// The maximal ISR: all replicas that the high watermark waits for.
+    ///
+    /// P4, P12: it includes the ISR, the ELR and the members of every proposal that may have been accepted, so an
+    /// expansion counts immediately and a shrink only once it is committed.
     package var awaitedReplicas: Set<NodeID> {
         if breaks(.dropAtOnce), let inFlight { return Set(inFlight.isr.map(\.id)) }
         var awaited = unsettledMembers
@@ -14,31 +16,30 @@ extension PartitionLeader {
         return awaited
     }
 
-    /// What became of a proposal that `propose` sent.
+    /// Handles the outcome of a `propose` effect.
     package mutating func proposalSettled(
         attempt: UInt64, _ outcome: ISRProposalOutcome, now: MonotonicTime
     ) -> [Effect] {
         let proposal = inFlight?.attempt == attempt ? inFlight : nil
         switch outcome {
         case .accepted(let isr, let leaderEpoch, let partitionEpoch):
-            // Late or not, what is committed is committed: only its place in the order counts.
+            // Even a late response reports committed state; the partition epoch orders it.
             if leaderEpoch == self.leaderEpoch, partitionEpoch > assignment.partitionEpoch {
                 var newer = assignment
                 newer.isr = isr
                 newer.partitionEpoch = partitionEpoch
-                // Until the metadata log tells who outside the ISR is eligible to lead, everyone may be
-                // who was in sync or eligible before.
+                // P4: until the metadata log delivers the ELR, assume that it has all former ISR and ELR members.
                 newer.eligibleLeaderReplicas =
                     (assignment.isr + assignment.eligibleLeaderReplicas)
                     .filter { !isr.contains($0) }
                 adopt(newer, now: now)
             } else if let proposal {
-                // The answer is of another leader's epoch, or the proposal changed nothing: neither tells what
-                // became of earlier attempts.
+                // The response is from another leader epoch, or the proposal changed nothing. Neither settles earlier
+                // attempts.
                 retain(proposal, now: now)
             }
         case .refused:
-            // The metadata log may have told the outcome before this answer came.
+            // The metadata log may have settled the proposal before this response arrived.
             guard proposal != nil else { return [] }
             inFlight = nil
             retryLater(now: now)
@@ -49,7 +50,7 @@ extension PartitionLeader {
         return consequences(now: now)
     }
 
-    /// Keeps counting everyone in a proposal that may have been accepted.
+    /// Keeps the members of a possibly accepted proposal in the maximal ISR (P12).
     private mutating func retain(_ proposal: ISRProposal, now: MonotonicTime) {
         let members = Set(proposal.isr.map(\.id))
         unsettledMembers.formUnion(members)
@@ -63,9 +64,9 @@ extension PartitionLeader {
         isRetryDue = true
     }
 
-    /// Takes over a newer committed state.
+    /// Applies a newer committed state.
     ///
-    /// Every proposal that was made on an older state is over: it led to this one, or it will be refused.
+    /// This settles every proposal that is based on an older state: it produced this one, or will be rejected.
     mutating func adopt(_ newAssignment: PartitionAssignment, now: MonotonicTime) {
         assignment = newAssignment
         inFlight = nil
@@ -73,7 +74,7 @@ extension PartitionLeader {
         unsettledISRs = []
         retryAt = now
         isRetryDue = false
-        // Whom writes wait for now, they have waited for since now.
+        // The set that writes wait for has changed, so restart the timing.
         waitingWrites.clear()
         let replicas = Set(newAssignment.replicas)
         followers = followers.filter { replicas.contains($0.key) }
@@ -87,11 +88,10 @@ extension PartitionLeader {
         }
     }
 
-    /// Forgets what replicas have told of themselves that are outside an ISR which this leader has not proposed,
-    /// or that are or were offline.
+    /// Discards the progress of replicas that are or were offline, or outside an ISR that this leader did not propose.
     ///
-    /// Such a replica may have less than it told: a log that turned out to be damaged, for example, is cut, in
-    /// the same leader epoch and by the same process.
+    /// Such a replica may have fewer records than it reported: a corrupt log, for example, is truncated within the same
+    /// leader epoch and broker epoch.
     mutating func forgetOutsiders(of newAssignment: PartitionAssignment) {
         let isr = Set(newAssignment.isr)
         let isOurs =
@@ -105,6 +105,7 @@ extension PartitionLeader {
 
     /// The next proposal to send, if one is due.
     mutating func nextProposal(now: MonotonicTime) -> ISRProposal? {
+        // P12: at most one proposal is in flight.
         guard inFlight == nil, now >= retryAt else { return nil }
         isRetryDue = false
         guard let members = wantedISR(now: now) else { return nil }
@@ -121,7 +122,7 @@ extension PartitionLeader {
         return proposal
     }
 
-    /// The ISR as it should be; `nil` if that is what it is, and no earlier attempt is open.
+    /// Returns the desired ISR; `nil` if it equals the current one and no earlier attempt is unsettled.
     private func wantedISR(now: MonotonicTime) -> [ISRProposal.Member]? {
         var wanted = assignment.replicas.sorted().filter { replica in
             replica == id
@@ -135,10 +136,10 @@ extension PartitionLeader {
         }
         let isChanged =
             wanted.count != assignment.isr.count || !wanted.allSatisfy(assignment.isr.contains)
-        // Asking for what is already so moves the partition epoch, and so closes earlier attempts.
+        // Proposing the current ISR still bumps the partition epoch, which invalidates earlier attempts.
         guard isChanged || !unsettledMembers.isSubset(of: assignment.isr) else { return nil }
         return wanted.map { replica in
-            // A member that has not fetched yet in this epoch is known by its registration.
+            // For a member that has not fetched in this epoch, use the epoch of its registration.
             let epoch = followers[replica]?.brokerEpoch ?? brokers[replica]?.epoch ?? .none
             return ISRProposal.Member(id: replica, brokerEpoch: epoch)
         }
@@ -149,24 +150,26 @@ extension PartitionLeader {
             logEnd: logEndOffset, maxLag: configuration.maxReplicaLag, now: now) ?? true
     }
 
-    /// Whether a replica outside the ISR holds all that is, or ever was, committed, and keeps up.
+    /// Whether a replica outside the ISR has all committed records and keeps up.
     private func mayJoin(_ replica: NodeID, now: MonotonicTime) -> Bool {
         guard isComplete(replica), !isLagging(replica, now: now) else { return false }
-        // Too few are worse than a slow one.
+        // P23: probation is skipped below min ISR, where a slow replica is better than too few.
         guard let probation = probations[replica], !isBelowMinISR else { return true }
         return probation.end(limit: configuration.maxWriteWait).map { now >= $0 } ?? false
     }
 
-    /// Whether a replica, as its broker runs now, holds all that is, or ever was, committed.
+    /// Whether the replica's current incarnation has all committed records.
     func isComplete(_ replica: NodeID) -> Bool {
         guard let progress = followers[replica], let end = progress.countedEnd,
             let broker = brokers[replica], broker.isActive, progress.brokerEpoch == broker.epoch
         else { return false }
+        // P11: join only at or past both the high watermark and the epoch's start. A new leader's high watermark may be
+        // stale, but all that earlier leaders committed lies below its epoch's start.
         return end >= highWatermark && end >= epochStartOffset || breaks(.joinTooEarly)
     }
 
     var nextISRDeadline: MonotonicTime? {
-        // The answer to the proposal, or its time-out, comes first.
+        // Nothing is due until the proposal completes or times out.
         guard inFlight == nil else { return nil }
         var deadline: MonotonicTime?
         for replica in assignment.isr where replica != id {

@@ -1,16 +1,16 @@
 package import Essentials
 
-/// How far the followers of a partition are behind, for monitoring.
+/// Follower lag, for monitoring.
 extension PartitionLeader {
     package struct FollowerLag: Equatable, Sendable {
         package var follower: NodeID
-        /// Those at the end of the leader's log that do not count as the follower's yet.
+        /// The distance from the follower's counted end to the leader's log end offset.
         package var records: Int64
-        /// Since when it has not had all that there was; zero if that was never so in this leader epoch.
+        /// The time since it was last caught up; zero if it never was in this leader epoch.
         package var time: Duration
     }
 
-    /// The lag of each follower that lacks something.
+    /// Returns the lag of each follower that is behind.
     package func lags(now: MonotonicTime) -> [FollowerLag] {
         followers.compactMap { id, progress in
             let end = progress.countedEnd ?? logStartOffset

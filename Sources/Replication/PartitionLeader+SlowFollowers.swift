@@ -1,31 +1,29 @@
 import Essentials
 
-/// P23: one slow or stopped follower must not hold up everybody's writes until its session ends, or its lag time.
+/// P23: one slow or stopped follower must not block writes until its session or lag time expires.
 ///
-/// The leader proposes the ISR without a follower that alone has kept an `acks=all` write waiting for
-/// `replica.write.wait.max.ms`. That is as safe as any other shrinking: the follower counts until the controller has
-/// accepted (P12), and what remains is no smaller than `min.insync.replicas`.
+/// The leader proposes to remove a follower that alone has delayed an `acks=all` write for `replica.write.wait.max.ms`.
+/// This is as safe as any ISR shrink: the follower counts until the controller accepts (P12), and the remaining ISR is
+/// at least `min.insync.replicas`.
 ///
-/// Nobody leaves for a slowness that the rest shares: the leader and more than half of the ISR must have had the
-/// write. So two replicas never become one in this way, since nothing tells which of them is slow. And where the rest
-/// takes long, the slowest may take twice as long.
+/// No follower is removed when all are slow: the leader and a majority of the ISR must have the write. So an ISR of two
+/// never shrinks this way. If the majority is slow too, the slowest follower may take twice as long.
 extension PartitionLeader {
-    /// What the leader and all in-sync followers have but the slowest, which the ISR can do without; `nil` if it
-    /// can't do without any.
+    /// The offset reached by the whole ISR except the slowest removable followers; `nil` if none is removable.
     var endHeldByMost: Offset? {
         let size = assignment.isr.count
         let spare = min(size - effectiveMinISR, (size - 1) / 2)
         guard spare > 0 else { return nil }
         var ends: [Offset] = []
         for member in assignment.isr where member != id {
-            // Not heard of in this epoch: it may hold nothing of it.
+            // A follower that has not fetched in this epoch may have none of its records.
             ends.append(followers[member]?.countedEnd ?? Offset(-1))
         }
         ends.sort()
         return ends.indices.contains(spare) ? min(countedEnd, ends[spare]) : nil
     }
 
-    /// Whether a write has waited for too long for this member of the ISR, and for at most a few more.
+    /// Whether this ISR member is among the few that have delayed a write for too long.
     func holdsUpWrites(_ replica: NodeID) -> Bool {
         guard replica != id, assignment.isr.contains(replica),
             let end = waitingWrites.overdueEnd
@@ -33,7 +31,7 @@ extension PartitionLeader {
         return followers[replica]?.countedEnd.map { $0 < end } ?? true
     }
 
-    /// The high watermark has risen: those who are to show that they keep up have to have it soon.
+    /// Reports a new high watermark to the probations of the followers outside the ISR.
     mutating func tellProbations(now: MonotonicTime) {
         guard !probations.isEmpty else { return }
         for replica in assignment.replicas where !assignment.isr.contains(replica) {
@@ -42,7 +40,7 @@ extension PartitionLeader {
         }
     }
 
-    /// When the next follower that has everything will have kept up for long enough to get back into the ISR.
+    /// The earliest time at which a caught-up follower completes its probation.
     var nextProbationEnd: MonotonicTime? {
         var next: MonotonicTime?
         for (replica, probation) in probations

@@ -1,26 +1,26 @@
 package import Essentials
 
-/// The leader of one partition in one leader epoch: what is committed, and who is in sync.
+/// The leader state machine of one partition in one leader epoch: the high watermark and the ISR.
 ///
-/// A new leader epoch, with the same leader too, is a new value: nothing that a follower said in an
-/// earlier epoch counts (KIP-101, KIP-497, KIP-841, KIP-966).
+/// Each leader epoch gets a new value, even with the same leader, so no follower progress carries over (KIP-101,
+/// KIP-497, KIP-841, KIP-966).
 ///
-/// Of a change of the ISR, these are the states:
-/// - *settled*: the ISR is what the metadata log says.
-/// - *in flight*: one proposal is under way. Those it adds count at once, those it drops still count.
-/// - *unsettled*: the outcome of a proposal is unknown. The larger set counts, and new proposals follow,
-///   until the partition epoch moves: at most one proposal can have been accepted in each.
+/// An ISR change has these states:
+/// - *settled*: the ISR is that of the metadata log.
+/// - *in flight*: one proposal is outstanding. Added replicas count immediately, and removed ones still count.
+/// - *unsettled*: a proposal's outcome is unknown. The larger set counts, and the leader keeps proposing until the
+///   partition epoch changes: at most one proposal is accepted per partition epoch.
 package struct PartitionLeader: Sendable {
     package struct Configuration: Equatable, Sendable {
-        /// `min.insync.replicas`; no more than there are replicas is ever asked for.
+        /// `min.insync.replicas`; see `effectiveMinISR`.
         package var minInSyncReplicas: Int
         /// `replica.lag.time.max.ms`.
         package var maxReplicaLag: Duration
         /// `replica.write.wait.max.ms`.
         package var maxWriteWait: Duration
-        /// Whether only what is on stable storage counts (`flush.policy=commit`).
+        /// Whether only durable records count (`flush.policy=commit`).
         package var countsDurableOnly: Bool
-        /// How long to wait after a proposal that was not accepted before the next.
+        /// The backoff after a proposal that was not accepted.
         package var proposalRetryDelay: Duration
 
         #if DEBUG
@@ -41,51 +41,51 @@ package struct PartitionLeader: Sendable {
     }
 
     package enum Effect: Equatable, Sendable {
-        /// The high watermark is now this: records below it may be read and acknowledged.
+        /// Records below this offset may now be read and acknowledged.
         case advanceHighWatermark(to: Offset)
         /// Send this to the active controller; report with `proposalSettled`.
         case propose(ISRProposal)
-        /// The ISR is now too small for `acks=all`: what waits has an unknown outcome.
+        /// The ISR is now too small for `acks=all`; pending writes have an unknown outcome (P16).
         case fellBelowMinISR
     }
 
     package let id: NodeID
     package let leaderEpoch: LeaderEpoch
-    /// The log end when this epoch began: everything committed before it lies below.
+    /// The log end offset at the start of this epoch; all earlier commits lie below it.
     package let epochStartOffset: Offset
-    /// What the metadata log, or an accepted proposal, says; always of this leader's epoch.
+    /// The state from the metadata log or an accepted proposal; always of this leader epoch.
     package internal(set) var assignment: PartitionAssignment
     package internal(set) var configuration: Configuration
     package private(set) var logStartOffset: Offset
     package private(set) var logEndOffset: Offset
-    /// How far our own log counts: its durable end, or its end where durability is not waited for.
+    /// The leader's durable end, or its log end offset if `countsDurableOnly` is off.
     package private(set) var countedEnd: Offset
-    /// Never falls.
+    /// Never decreases.
     package private(set) var highWatermark: Offset
-    /// The end of the newest record that somebody wants to know committed.
+    /// The end offset of the newest write that waits for its commit.
     private var awaitedEnd: Offset = 0
 
     /// Every other replica; reset with each leader epoch and when a replica leaves the assignment.
     var followers: [NodeID: FollowerProgress]
     var brokers: [NodeID: BrokerStatus]
     var inFlight: ISRProposal?
-    /// Members of proposals of unknown outcome that build on the current partition epoch.
+    /// The members of proposals with an unknown outcome that are based on the current partition epoch.
     var unsettledMembers: Set<NodeID> = []
-    /// What those proposals asked for.
+    /// The ISRs in those proposals.
     var unsettledISRs: [Set<NodeID>] = []
     var attempts: UInt64 = 0
-    /// No proposal leaves before this.
+    /// The earliest time for the next proposal.
     var retryAt = MonotonicTime.zero
     /// Whether a proposal failed since the last one was considered.
     var isRetryDue = false
     var waitingWrites = WaitingWrites()
-    /// Followers that writes have waited for too long in this leader epoch.
+    /// Followers that were removed from the ISR in this leader epoch for delaying writes.
     var probations: [NodeID: Probation] = [:]
     private var wasBelowMinISR: Bool
 
     /// - Parameters:
-    ///   - highWatermark: what this replica knew as a follower, or from its checkpoint.
-    ///   - brokers: every broker that is registered, or at least the replicas.
+    ///   - highWatermark: this replica's high watermark as a follower, or from its checkpoint.
+    ///   - brokers: all registered brokers, or at least the replicas.
     package init(
         id: NodeID, assignment: PartitionAssignment, configuration: Configuration,
         brokers: [NodeID: BrokerStatus], logStartOffset: Offset, logEndOffset: Offset,
@@ -116,19 +116,19 @@ package struct PartitionLeader: Sendable {
         wasBelowMinISR = isBelowMinISR
     }
 
-    /// What follows from the initial state alone, as when this replica is the whole ISR.
+    /// Returns the effects of the initial state, such as a commit when this replica is the whole ISR.
     package mutating func start(now: MonotonicTime) -> [Effect] {
         consequences(now: now)
     }
 
     // MARK: The log
 
-    /// Our own log now ends at `end`.
+    /// Reports that the local log now ends at `end`.
     ///
-    /// A follower with all that was there before has nothing to tell while nothing is appended. Its lag begins
-    /// when it was last known to be there, and so not with its last fetch, which may have been hours ago.
-    /// - Parameter lastHeard: when a follower was last known to run, to be connected, and to have nothing to add
-    ///   to its last fetch; `nil` if only that fetch is known.
+    /// A caught-up follower sends no fetches while the partition is idle, so its lag starts at its last contact and not
+    /// at its last fetch, which may be hours old.
+    /// - Parameter lastContact: when a follower was last known to be connected with its last fetch still current; `nil`
+    ///   if only that fetch is known.
     package mutating func appended(
         to end: Offset, lastHeard: (NodeID) -> MonotonicTime? = { _ in nil }, now: MonotonicTime
     ) -> [Effect] {
@@ -143,7 +143,7 @@ package struct PartitionLeader: Sendable {
         return advance(now: now)
     }
 
-    /// Our own log is on stable storage up to `end`.
+    /// Reports that the local log is durable up to `end`.
     package mutating func madeDurable(to end: Offset, now: MonotonicTime) -> [Effect] {
         invariant(end <= logEndOffset, "durable \(end) past the log end \(logEndOffset)")
         guard end > countedEnd else { return [] }
@@ -151,41 +151,45 @@ package struct PartitionLeader: Sendable {
         return advance(now: now)
     }
 
-    /// Somebody waits until everything below `end` is committed, as producers do with `acks=all`.
+    /// Reports that a write waits for the records below `end` to be committed, as with `acks=all`.
     package mutating func commitAwaited(to end: Offset, now: MonotonicTime) {
         awaitedEnd = max(awaitedEnd, end)
         waitingWrites.awaited(to: end, now: now)
         lookAtWaitingWrites(now: now)
     }
 
-    /// Retention or a deletion of records moved the log's start.
+    /// Reports that retention or DeleteRecords has advanced the log start offset.
     package mutating func startMoved(to start: Offset) {
+        // P18: the log start offset never decreases and never passes the high watermark.
         invariant(start <= highWatermark, "log start \(start) past the HW \(highWatermark)")
         logStartOffset = max(logStartOffset, start)
     }
 
     // MARK: Followers
 
-    /// Judges a follower's fetch and, only if it is to be served, counts what it says.
+    /// Validates a follower's fetch, and records its progress only if the fetch is served.
     ///
-    /// - Parameter epochEnd: our log's end offset for an epoch.
+    /// - Parameter epochEnd: returns the local log's end offset for an epoch.
     package mutating func fetched(
         _ fetch: FollowerFetch, epochEnd: (LeaderEpoch) -> EpochEnd, now: MonotonicTime
     ) -> (verdict: FetchVerdict, effects: [Effect]) {
+        // P9: serve only the exact leader epoch. P17: followers of a newer leader therefore never advance a replaced
+        // leader's high watermark.
         guard fetch.leaderEpoch == leaderEpoch || breaks(.countOldEpochs) else {
             let refusal: FetchVerdict.Refusal =
                 fetch.leaderEpoch < leaderEpoch ? .fencedLeaderEpoch : .unknownLeaderEpoch
             return (.refused(refusal), [])
         }
         guard var progress = followers[fetch.follower] else { return (.refused(.notAReplica), []) }
-        // Which incarnation of a follower is the running one, only the metadata log says: a fetch that
-        // claims to be of a later one would make the running one's fetches look old.
+        // Only the metadata log identifies the follower's current incarnation: trusting a higher broker epoch in a
+        // fetch would make the current one's fetches look stale.
         let registered = brokers[fetch.follower]?.epoch ?? .none
         guard fetch.brokerEpoch == registered else {
             let refusal: FetchVerdict.Refusal =
                 fetch.brokerEpoch < registered ? .staleBrokerEpoch : .unknownBrokerEpoch
             return (.refused(refusal), [])
         }
+        // P8: a diverging fetch records no progress, because the follower's offsets refer to other records.
         if let verdict = disagreement(with: fetch, epochEnd: epochEnd) { return (verdict, []) }
         let durableEnd = min(fetch.durableEnd, fetch.position)
         progress.record(
@@ -203,11 +207,11 @@ package struct PartitionLeader: Sendable {
         return (.serve, consequences(now: now))
     }
 
-    /// Why the fetch can't be served from its position; `nil` if the logs agree below it.
+    /// Returns why the fetch cannot be served from its offset; `nil` if the logs match below it.
     private func disagreement(
         with fetch: FollowerFetch, epochEnd: (LeaderEpoch) -> EpochEnd
     ) -> FetchVerdict? {
-        // Below our start there is nothing to compare with: the follower starts anew at our start.
+        // Nothing can be compared below the log start offset, so the follower restarts there.
         guard fetch.position >= logStartOffset else { return .refused(.offsetOutOfRange) }
         guard fetch.lastFetchedEpoch != .none else {
             return fetch.position <= logEndOffset ? nil : .refused(.offsetOutOfRange)
@@ -215,22 +219,21 @@ package struct PartitionLeader: Sendable {
         if breaks(.serveDiverged), fetch.position <= logEndOffset { return nil }
         let end = epochEnd(fetch.lastFetchedEpoch)
         guard end.epoch == fetch.lastFetchedEpoch, end.endOffset >= fetch.position else {
-            // Its history is older than all of ours that is left: nothing in common to cut back to.
+            // If the follower's epoch is older than all local ones, there is no common offset to truncate to.
             return end.epoch == .none ? .refused(.offsetOutOfRange) : .diverging(end)
         }
         return nil
     }
 
-    /// Whether what a follower told still counts; the metadata may have made it void since.
+    /// Whether the follower's progress is known; a metadata change may have reset it.
     package func hasHeard(of follower: NodeID) -> Bool { followers[follower]?.position != nil }
 
-    /// Whether `follower` is being added, and no client waits for what it has: they do from the proposal on that is
-    /// to let it into the ISR.
+    /// Whether a reassignment is adding `follower`, and it is not in the maximal ISR yet.
     package func isCopying(_ follower: NodeID) -> Bool {
         assignment.addingReplicas.contains(follower) && !awaitedReplicas.contains(follower)
     }
 
-    /// Whether there is something for a follower that was last told what `fetch` says.
+    /// Whether the follower that sent `fetch` lacks records, the log start offset or the high watermark.
     package func hasNews(for fetch: FollowerFetch) -> Bool {
         if logEndOffset > fetch.position { return true }
         if let start = fetch.logStartOffset, min(logStartOffset, fetch.position) > start {
@@ -239,7 +242,7 @@ package struct PartitionLeader: Sendable {
         return min(highWatermark, fetch.position) > fetch.highWatermark
     }
 
-    /// The smallest log start of all that may lead next without a loss, as far as it is known.
+    /// The smallest known log start offset in the maximal ISR (the low watermark).
     package var leastLogStart: Offset {
         var least = logStartOffset
         for replica in awaitedReplicas where replica != id {
@@ -250,20 +253,20 @@ package struct PartitionLeader: Sendable {
 
     // MARK: Metadata
 
-    /// The metadata log's newest word on this partition, in this leader epoch.
+    /// Applies the partition's latest state from the metadata log, within this leader epoch.
     package mutating func apply(
         _ newAssignment: PartitionAssignment, now: MonotonicTime
     ) -> [Effect] {
         invariant(
             newAssignment.leaderEpoch == leaderEpoch && newAssignment.leader == id,
             "leader \(id) of epoch \(leaderEpoch) was given \(newAssignment)")
-        // The answer to our own proposal can be ahead of the metadata log, and the other way round.
+        // The response to a proposal and the metadata log can arrive in either order.
         guard newAssignment.partitionEpoch >= assignment.partitionEpoch else { return [] }
         if newAssignment.partitionEpoch > assignment.partitionEpoch {
             forgetOutsiders(of: newAssignment)
             adopt(newAssignment, now: now)
         } else {
-            // The answer did not say who is eligible outside the ISR, offline, or being added; the log does.
+            // The response did not include the ELR, offline or adding replicas; the metadata log does.
             assignment.eligibleLeaderReplicas = newAssignment.eligibleLeaderReplicas
             assignment.offlineReplicas = newAssignment.offlineReplicas
             assignment.addingReplicas = newAssignment.addingReplicas
@@ -271,7 +274,7 @@ package struct PartitionLeader: Sendable {
         return consequences(now: now)
     }
 
-    /// Brokers came, went, were fenced or unfenced, or the topic's settings changed.
+    /// Applies changes of the brokers' status or the topic's configuration.
     package mutating func update(
         brokers: [NodeID: BrokerStatus], configuration: Configuration, now: MonotonicTime
     ) -> [Effect] {
@@ -283,7 +286,7 @@ package struct PartitionLeader: Sendable {
 
     // MARK: Time
 
-    /// When `tick` has something to do next, if nothing else happens.
+    /// When `tick` must be called next.
     package var nextDeadline: MonotonicTime? { nextISRDeadline }
 
     package mutating func tick(now: MonotonicTime) -> [Effect] {
@@ -292,22 +295,22 @@ package struct PartitionLeader: Sendable {
 
     // MARK: Clients
 
-    /// `min.insync.replicas`, as far as there are replicas.
+    /// `min.insync.replicas`, capped at the number of replicas.
     package var effectiveMinISR: Int {
         min(configuration.minInSyncReplicas, assignment.replicas.count)
     }
 
-    /// Whether `acks=all` is refused: too few replicas are known to be in sync.
+    /// Whether the committed ISR is too small (P16: no acks=all below min ISR).
     package var isBelowMinISR: Bool { assignment.isr.count < effectiveMinISR }
 
-    /// The end of what is committed; `nil` until it is known to be no smaller than any earlier answer.
+    /// The high watermark; `nil` until it reaches the epoch's start, so that the latest offset never decreases (P19).
     package var latestOffset: Offset? {
         highWatermark >= epochStartOffset ? highWatermark : nil
     }
 
     // MARK: The high watermark
 
-    /// All that follows from the state as it is now.
+    /// Advances the high watermark and returns all effects that are due.
     mutating func consequences(now: MonotonicTime) -> [Effect] {
         var effects = advance(now: now)
         if isBelowMinISR != wasBelowMinISR {
@@ -332,11 +335,14 @@ package struct PartitionLeader: Sendable {
     }
 
     private mutating func raiseHighWatermark() -> [Effect] {
-        // Below the minimum the controller may count replicas outside the ISR as eligible leaders.
+        // P5: the high watermark stops below min ISR. Replicas that left the ISR then stay complete, so the controller
+        // may treat them as eligible leaders (P3).
         guard !isBelowMinISR || breaks(.commitBelowMinISR) else { return [] }
+        // P5: the high watermark is the smallest counted end in the maximal ISR, and never decreases. So every replica
+        // that can be elected cleanly has all committed records (P1, P2, P3).
         var committed = countedEnd
         for member in awaitedReplicas where member != id && !breaks(.commitAlone) {
-            // Not heard of in this epoch: it may hold nothing of it.
+            // A follower that has not fetched in this epoch may have none of its records.
             guard let end = followers[member]?.countedEnd else { return [] }
             committed = min(committed, end)
         }
@@ -353,7 +359,7 @@ package struct PartitionLeader: Sendable {
         #endif
     }
 
-    /// Traps if the state contradicts itself; for the simulator, after every step.
+    /// Traps if the state is inconsistent; the simulator calls it after every step.
     package func checkInvariants() {
         invariant(
             logStartOffset <= highWatermark && highWatermark <= logEndOffset

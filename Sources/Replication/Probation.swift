@@ -1,26 +1,25 @@
 import Essentials
 
-/// What a follower has to show that had to leave the ISR because writes waited for it: that it keeps up again.
+/// Tracks whether a follower that was removed from the ISR for delaying writes keeps up again (P23).
 ///
-/// To keep up is to have whatever is committed within the time that a write may wait. The follower has to do that for
-/// as long as a write may wait, and for twice as long each time that it has had to leave again: one at the edge
-/// must not come and go every second.
+/// A follower keeps up if it has each committed record within the write wait limit. It must do so for one such limit,
+/// doubled with each further removal, so that a borderline follower does not flap.
 struct Probation: Sendable {
-    /// How often it has had to leave, since it last did well for long.
+    /// The number of recent removals.
     private var departures = 0
     private var lastDeparture = MonotonicTime.zero
-    /// The partition's state that it had to leave; a proposal may have to be made several times.
+    /// The partition epoch of the last removal, so that a retried proposal counts once.
     private var departedFrom: PartitionEpoch?
     private var keepsUpSince: MonotonicTime?
-    /// Something committed that the follower did not have yet, and since when.
+    /// A committed offset that the follower has not reached, and when it was committed.
     private var missing: (end: Offset, since: MonotonicTime)?
 
-    /// The longest time to keep up, in times that a write may wait.
+    /// The longest probation, in multiples of the write wait limit.
     private static let maxPatience: Int64 = 64
-    /// After so many of them without another departure the earlier ones are forgotten.
+    /// The time without a removal after which earlier ones are forgotten, in the same unit.
     private static let memory: Int64 = 4 * maxPatience
 
-    /// The leader proposes an ISR without the follower.
+    /// Starts the probation when the leader proposes an ISR without the follower.
     mutating func begin(from partitionEpoch: PartitionEpoch, limit: Duration, now: MonotonicTime) {
         guard departedFrom != partitionEpoch else { return }
         if (now - lastDeparture).nanoseconds / Self.memory > limit.nanoseconds { departures = 0 }
@@ -31,12 +30,12 @@ struct Probation: Sendable {
         missing = nil
     }
 
-    /// The high watermark is `end` now, and the follower is known to have what lies below `countedEnd`.
+    /// Records that the high watermark is now `end`, while the follower is at `countedEnd`.
     mutating func committed(to end: Offset, countedEnd: Offset, now: MonotonicTime) {
         if missing == nil, countedEnd < end { missing = (end, now) }
     }
 
-    /// The follower has told that it has what lies below `countedEnd`.
+    /// Records a fetch that shows the follower at `countedEnd`.
     mutating func heard(
         countedEnd: Offset, highWatermark: Offset, limit: Duration, now: MonotonicTime
     ) {
@@ -48,7 +47,7 @@ struct Probation: Sendable {
         if keepsUpSince == nil { keepsUpSince = now }
     }
 
-    /// When the follower will have kept up for long enough, if it goes on like this.
+    /// Returns when the probation ends if the follower continues to keep up.
     func end(limit: Duration) -> MonotonicTime? {
         let patience = min(1 << Int64(min(max(departures - 1, 0), 30)), Self.maxPatience)
         return keepsUpSince.map { $0 + limit * Int(patience) }

@@ -21,7 +21,7 @@ package struct PurgeGuard: Sendable {
     /// A follower that has not advanced for this long no longer postpones purges.
     package static let maxStall = Duration.seconds(600)
 
-    /// Only those that are behind.
+    /// Only the followers that are below the purgeable end.
     private var followers: [NodeID: Follower] = [:]
 
     package init() {}
@@ -32,14 +32,14 @@ package struct PurgeGuard: Sendable {
     package mutating func fetched(
         _ fetch: FollowerFetch, purgeableEnd: Offset, now: MonotonicTime
     ) {
-        // A corrupt replica asks without a high watermark, about a log that it has not truncated yet.
+        // A corrupt replica probes without a high watermark, for a log that it has not truncated yet.
         guard fetch.position < purgeableEnd, fetch.highWatermark >= 0 else {
             if !followers.isEmpty { followers[fetch.follower] = nil }
             return
         }
         var follower = Follower(
             brokerEpoch: fetch.brokerEpoch, position: fetch.position, advancedAt: now)
-        // After a restart the follower's disk may be another one, and after a truncation its log may be.
+        // A restart may have changed the follower's disk, and a truncation its log.
         if let known = followers[fetch.follower], known.brokerEpoch == fetch.brokerEpoch,
             known.position <= fetch.position
         {
@@ -59,6 +59,8 @@ package struct PurgeGuard: Sendable {
     package mutating func admit(
         _ follower: NodeID, upTo end: Offset, containsPurge: () -> Bool
     ) -> Bool {
+        // P24: serve past a purge only if the follower copied its whole log from this leader, so that it cannot hold a
+        // record whose tombstone or marker it misses.
         guard let copiedEnd = followers[follower]?.copiedEnd else { return !containsPurge() }
         followers[follower]?.copiedEnd = max(copiedEnd, end)
         return true

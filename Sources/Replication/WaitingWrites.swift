@@ -1,39 +1,38 @@
 import Essentials
 
-/// How long writes have waited for a few in-sync replicas alone, while all others had them.
+/// Measures how long writes wait for the slowest ISR members after the majority has them (P23).
 ///
-/// Only time in which the leader itself was awake counts. One that stood still finds what its followers have told
-/// meanwhile still unread, and must not take them for slow.
+/// Only time in which the leader was running counts: after a pause, its followers' fetches are still unread, and the
+/// followers must not be taken for slow.
 ///
-/// Slow is who is slower than the others. Where these need seconds, since the machines or disks have more to do than
-/// they can, the last one to answer is nothing special. If it had to leave the ISR for that, and soon got back in,
-/// thousands of partitions would add thousands of changes to what is too much already.
+/// Slowness is relative to the majority. In an overloaded cluster every follower takes seconds, and removing the last
+/// one would add thousands of ISR changes to the load.
 struct WaitingWrites: Sendable {
-    /// At `time` all but those few had everything below `end`, and they have `patience` from then on.
+    /// At `time` the majority had all records below `end`; the others must have them within `timeout`.
     private struct Mark {
         var end: Offset
         var time: MonotonicTime
         var patience: Duration
     }
 
-    /// The oldest first, and some time apart, so that there are few.
+    /// Oldest first, and spaced apart to bound their number.
     private var marks: [Mark] = []
     private static let maxMarks = 16
-    /// A clock that goes on only while somebody looks; the marks bear its time.
+    /// The time base of the marks, which advances only during `check`.
     private var clock = MonotonicTime.zero
     private var lastLook = MonotonicTime.zero
-    /// A write that somebody waits for, and since when; one at a time is timed, until all but those few have it.
+    /// The one write whose time to reach the majority is being measured.
     private var sample: (end: Offset, since: MonotonicTime)?
-    /// How long that took the last time.
+    /// The result of the last measurement.
     private var usualWait = Duration.zero
 
-    /// Somebody waits from now on until what lies below `end` is committed.
+    /// Records that a write now waits for the records below `end` to be committed.
     mutating func awaited(to end: Offset, now: MonotonicTime) {
         if sample == nil { sample = (end, now) }
     }
 
     /// - Parameters:
-    ///   - end: what all but those few have; `nil` if nobody waits, or if the ISR can spare none of them.
+    ///   - end: the offset that the majority has reached; `nil` if no write waits or no follower is removable.
     ///   - limit: how long a write may wait.
     mutating func look(
         heldByMost end: Offset?, highWatermark: Offset, limit: Duration, now: MonotonicTime
@@ -43,7 +42,7 @@ struct WaitingWrites: Sendable {
             self.sample = nil
         }
         guard let end, end > highWatermark else { return clear() }
-        // A longer gap between two looks was a pause of the leader's own.
+        // A longer gap between two checks means that the leader was paused.
         let gap = max(0, min((now - lastLook).nanoseconds, limit.nanoseconds / 2))
         clock.nanoseconds += gap
         lastLook = now
@@ -55,7 +54,7 @@ struct WaitingWrites: Sendable {
                 clock.nanoseconds - last.time.nanoseconds >= limit.nanoseconds / 8
             else { return }
         }
-        // Twice as long as the others, but not for ever: they may have stood still, too, and be well again.
+        // Allow twice the majority's time, with a cap: the majority may have been paused and have recovered.
         let patience = max(limit, min(usualWait * 2, limit * 8))
         marks.append(Mark(end: end, time: clock, patience: patience))
     }
@@ -64,13 +63,13 @@ struct WaitingWrites: Sendable {
         if !marks.isEmpty { marks.removeAll(keepingCapacity: true) }
     }
 
-    /// What had waited for too long when it was last looked at: who lacks any of it holds up writes.
+    /// The offset that was overdue at the last check; a follower below it is delaying writes.
     var overdueEnd: Offset? {
         guard let oldest = marks.first, clock - oldest.time > oldest.patience else { return nil }
         return oldest.end
     }
 
-    /// When to look again, so that no time is missed.
+    /// Returns when to check next, early enough that the gap does not count as a pause.
     func nextLook(limit: Duration) -> MonotonicTime? {
         guard let oldest = marks.first else { return nil }
         let left = (oldest.patience - (clock - oldest.time)).nanoseconds + 1

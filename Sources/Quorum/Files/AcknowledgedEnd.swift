@@ -4,28 +4,27 @@ internal import Raft
 internal import Storage
 internal import Synchronization
 
-/// Where a controller's metadata log ended when others were last told that it is durable.
+/// The checkpoint of the metadata log end that a controller last acknowledged as durable (R11).
 ///
-/// A log that has lost its end, to a bad block or a careless copy, looks like one that never had it. With
-/// this note beside it the controller knows, and does not help to elect a leader that lacks the records.
+/// A log that lost its tail, to a bad block or a careless copy, looks like one that never had it. The checkpoint
+/// reveals the loss, so that the controller does not vote for a candidate that lacks those records.
 ///
-/// The note is written after each flush of the log, and before anybody is told of that flush. It is not
-/// synced, so that after a power failure it may be older than the log, but never newer. Only before the
-/// log is cut the note is made durable.
+/// It is written after each flush, before the flush is acknowledged. It is synced only before a truncation, so after a
+/// power failure it may be behind the log, but never ahead.
 final class AcknowledgedEnd: Sendable {
     static let fileName = "acknowledged-metadata"
 
     private struct State {
-        /// Counts how often the log was cut or begun anew; a flush that began before raises no note.
+        /// Incremented by each `restart`, so that a flush that started earlier cannot raise the checkpoint.
         var generation = 0
         var noted: EpochEnd?
     }
 
     private let file: any File
-    // A lock, since the flusher notes what is durable, and the event loop what is cut.
+    // Locked, because the flusher records flushes and the event loop records truncations.
     private let state = Mutex(State())
 
-    /// - Throws: when there is no room for it.
+    /// - Throws: if the file cannot be created, for example on a full disk.
     init(in directory: String, _ fileSystem: any FileSystem) throws(FileError) {
         let path = "\(directory)/\(Self.fileName)"
         if try fileSystem.size(of: path) != nil {
@@ -36,7 +35,7 @@ final class AcknowledgedEnd: Sendable {
         }
     }
 
-    /// The note of the last process; `nil` if there is none that can be relied on.
+    /// Reads the checkpoint; `nil` if it is missing or invalid.
     static func read(
         from directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) -> EpochEnd? {
@@ -50,19 +49,19 @@ final class AcknowledgedEnd: Sendable {
 
     var generation: Int { state.withLock { $0.generation } }
 
-    /// The log is durable up to `end`, as of `generation`.
+    /// Records that the log is durable up to `end`, unless `generation` is stale.
     func raise(to end: EpochEnd, generation: Int) {
         state.withLock { state in
             guard state.generation == generation, end.endOffset > state.noted?.endOffset ?? 0 else {
                 return
             }
-            // Without the note a later loss may go unnoticed, which is no reason to stop now.
+            // Without the checkpoint a later loss may go undetected, which is no reason to stop now.
             guard (try? write(end)) != nil else { return }
             state.noted = end
         }
     }
 
-    /// The log ends at `end` from now on, whatever was noted before; durable when this returns.
+    /// Durably sets the checkpoint to `end`, even if that lowers it.
     func restart(at end: EpochEnd) throws(FileError) {
         try state.withLock { state throws(FileError) in
             state.generation += 1
@@ -73,7 +72,7 @@ final class AcknowledgedEnd: Sendable {
         }
     }
 
-    /// Always as many bytes, so that each note replaces the last one as a whole.
+    /// Writes a fixed-width line, so that each write fully overwrites the previous one.
     private func write(_ end: EpochEnd) throws(FileError) {
         let epoch = String(max(0, end.epoch.rawValue))
         let offset = String(end.endOffset.rawValue)

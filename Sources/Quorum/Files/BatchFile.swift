@@ -3,11 +3,9 @@ internal import NIOCore
 internal import Records
 internal import Storage
 
-/// Reads the record batches of one file, one after the other, checksums checked.
-///
-/// Only one batch is in memory at a time, and none larger than `maxBatchBytes`.
+/// Reads the record batches of a file sequentially, one in memory at a time, and verifies their checksums.
 struct BatchFile: Sendable {
-    /// Much larger than any batch that is written: a length above this is damage.
+    /// Far above any batch that is written, so a larger length means corruption.
     static let maxBatchBytes = 64 << 20
     private static let window = 256 << 10
 
@@ -15,7 +13,7 @@ struct BatchFile: Sendable {
     let size: Int
     /// Where the next batch starts.
     private(set) var position = 0
-    /// What was read ahead, from `position` on.
+    /// The read-ahead buffer, starting at `position`.
     private var buffer = ByteBuffer()
 
     init(path: String, fileSystem: any FileSystem) throws(FileError) {
@@ -28,7 +26,7 @@ struct BatchFile: Sendable {
         case flaw(RecordError, position: Int)
     }
 
-    /// The next batch, whole; `nil` at the end of the file.
+    /// Returns the next batch; `nil` at the end of the file.
     mutating func next() throws(Failure) -> (header: RecordBatchHeader, bytes: ByteBuffer)? {
         guard position < size else { return nil }
         try fill(RecordBatchHeader.size)
@@ -59,7 +57,7 @@ struct BatchFile: Sendable {
         return (header, bytes)
     }
 
-    /// Parses the header alone: the batch behind it may not be in memory yet.
+    /// Parses only the header; the rest of the batch may not be in memory yet.
     private static func header(of buffer: ByteBuffer) throws(RecordError) -> RecordBatchHeader {
         try buffer.withUnsafeReadableBytes { bytes throws(RecordError) in
             try RecordBatchHeader(parsing: bytes)
@@ -83,7 +81,7 @@ struct BatchFile: Sendable {
 }
 
 extension File {
-    /// Reads up to `count` bytes to the end of `buffer`; fewer where the file ends.
+    /// Appends up to `count` bytes to `buffer`; fewer at the end of the file.
     func read(
         into buffer: inout ByteBuffer, count: Int, at position: Int
     ) throws(FileError) {

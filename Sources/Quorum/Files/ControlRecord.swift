@@ -3,26 +3,25 @@ internal import NIOCore
 internal import Raft
 internal import Records
 
-/// The quorum's own records, in control batches of the metadata log and its snapshots.
+/// A Raft control record in the metadata log or a snapshot.
 ///
-/// Kafka's types and layouts: KIP-595 (leader change), KIP-630 (snapshot header and footer) and
-/// KIP-853 (voters). A version above 0 may only add tagged fields, which are passed over.
+/// Types and layouts are Kafka's: KIP-595 (leader change), KIP-630 (snapshot header and footer) and KIP-853 (voters). A
+/// version above 0 may only add tagged fields, which are skipped.
 enum ControlRecord: Hashable, Sendable {
     case leaderChange(leader: NodeID, voters: [NodeID], grantingVoters: [NodeID])
     /// The first record of a snapshot, with the append time of the last record it replaces.
     case snapshotHeader(lastContainedTimestamp: Int64)
-    /// The last record of a snapshot: a file without one is not whole.
+    /// The last record of a snapshot; a file without it is incomplete.
     case snapshotFooter
     case voters(VoterSet)
     /// A type that this release does not know.
     case other(type: Int16)
 
-    /// What is wrong with a record.
     struct Malformed: Error, Hashable, CustomStringConvertible {
         var description: String
     }
 
-    /// Kafka's numbers.
+    /// Kafka's control record type ids.
     private enum Kind: Int16 {
         case leaderChange = 2
         case snapshotHeader = 3
@@ -34,7 +33,7 @@ enum ControlRecord: Hashable, Sendable {
     private static let listenerName = "CONTROLLER"
     /// The versions of the voter protocol (`kraft.version`) that this release supports.
     private static let supportedVersions: ClosedRange<Int16> = 0...1
-    /// No quorum is larger than this; a record that says otherwise is refused.
+    /// A record with more voters is rejected.
     static let maxVoters = 1_000
     private static let maxEndpoints = 16
     private static let maxHostBytes = 1_024
@@ -171,7 +170,7 @@ enum ControlRecord: Hashable, Sendable {
         value.writeEmptyTaggedFields()
     }
 
-    /// A control batch of this record alone.
+    /// Returns a control batch that contains only this record.
     func batch(timestamp: Int64) -> RecordBatchBuilder {
         var builder = RecordBatchBuilder(isControl: true)
         builder.append(key: key, value: value, timestamp: timestamp)
@@ -197,15 +196,15 @@ enum ControlRecord: Hashable, Sendable {
     }
 }
 
-/// A batch whose checksum is right, and whose records make no sense.
+/// A batch has a valid checksum but malformed records.
 struct QuorumRecordError: Error, Hashable {
     var reason: String
 }
 
-// MARK: For people
+// MARK: Dumps
 
 extension ControlRecord {
-    /// As it is called in dumps.
+    /// The type name in dumps.
     var typeName: String {
         switch self {
         case .leaderChange: "leaderChange"

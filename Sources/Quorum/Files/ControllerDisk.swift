@@ -2,11 +2,11 @@ internal import Essentials
 internal import Raft
 package import Storage
 
-/// What a controller's disk says of its votes, for commands that run while the controller does not.
+/// Offline operations on a controller's election state.
 package enum ControllerDisk {
-    /// Lets a controller vote by what is on its disk, though it may have acknowledged more.
+    /// Enables unsafe recovery: the controller votes by its current log, even if it had acknowledged more.
     ///
-    /// This is for whoever runs the cluster and knows that the rest is lost for good.
+    /// Committed metadata may be lost. This is for an operator who knows that the missing records are gone for good.
     /// - Throws: `LogError.inUse` while the controller runs.
     package static func waive(
         in directory: String, clusterID: String, fileSystem: any FileSystem = .local

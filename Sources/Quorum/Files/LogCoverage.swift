@@ -1,19 +1,19 @@
 internal import Essentials
 internal import Raft
 
-/// What the metadata log and the snapshots beside it mean together, when a replica opens them.
+/// Whether the metadata log and its snapshots together cover all records at startup (R21).
 enum LogCoverage: Hashable {
-    /// The newest snapshot, if there is one, and the log hold everything.
+    /// The newest snapshot, if any, and the log cover everything.
     case whole
-    /// A newer snapshot was fetched, and the process ended before the log was replaced by it: the log is
-    /// dropped now, once the snapshot has been read to its end.
+    /// The process stopped after fetching a snapshot and before replacing the log: verify the snapshot, then discard
+    /// the log.
     case replaceLog(by: SnapshotID)
-    /// The log's older records were removed, and no snapshot stands for them. Nothing may be removed.
+    /// The log's prefix was removed, and no snapshot covers it; nothing may be deleted.
     case incomplete
 
     /// - Parameters:
-    ///   - newest: the newest snapshot, unless it is only the one that the directory was formatted with.
-    ///   - epoch: the epoch of the record at an offset of the log.
+    ///   - newest: the newest snapshot, excluding the bootstrap snapshot.
+    ///   - epoch: returns the epoch of the record at an offset.
     init(
         newest: SnapshotID?, logStart: Offset, logEnd: Offset, epoch: (Offset) -> LeaderEpoch
     ) {
@@ -21,7 +21,7 @@ enum LogCoverage: Hashable {
             self = logStart > 0 ? .incomplete : .whole
             return
         }
-        // An older snapshot may be left over: it is no reason to remove anything.
+        // A leftover older snapshot is no reason to delete anything.
         guard newest.endOffset >= logStart else {
             self = .incomplete
             return
@@ -32,8 +32,8 @@ enum LogCoverage: Hashable {
         } else if newest.endOffset > logStart {
             isContinued = epoch(newest.endOffset + -1) == newest.epoch
         } else {
-            // A replacement that was broken off has noted the start, and left what it was to drop: records
-            // of an older epoch, of which none was committed.
+            // An interrupted replacement has checkpointed the new start, but left uncommitted records of an older
+            // epoch.
             isContinued = logEnd == newest.endOffset || epoch(newest.endOffset) >= newest.epoch
         }
         self = isContinued ? .whole : .replaceLog(by: newest)

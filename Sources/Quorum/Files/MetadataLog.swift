@@ -4,20 +4,18 @@ internal import Raft
 internal import Records
 internal import Storage
 
-/// The metadata log on disk: record batches in `__cluster_metadata-0`, as in any partition's log, and beside
-/// them the snapshots that stand for the batches that were removed.
+/// The metadata log on disk: a partition log in `__cluster_metadata-0`, with snapshots for its removed prefix.
 ///
-/// A controller's directory is locked, and remembers how far the log was durable, so that damage can be
-/// told from the end of a write that a crash has cut short. An observer's log is a copy that can be fetched
-/// again, so it needs neither.
+/// A controller's directory is locked and has a recovery point, which distinguishes corruption from a torn write. An
+/// observer's log can be refetched, so it needs neither.
 final class MetadataLog {
     static let folder = LogDirectory.metadataFolder
 
     private let directory: LogDirectory?
     private let log: Log
-    /// The checkpoint that this process has written last.
+    /// The last checkpoint that this process wrote.
     private var noted: LogCheckpoint?
-    /// Everything below is known to be committed, as the directory has noted.
+    /// The checkpointed high watermark.
     private(set) var committedOffset: Offset
     /// The epoch of the record before the log's start.
     private(set) var epochBeforeStart: LeaderEpoch
@@ -29,22 +27,22 @@ final class MetadataLog {
         committedOffset = directory?.checkpoint(of: Self.folder).highWatermark ?? 0
     }
 
-    /// What was found on disk.
+    /// The state loaded from disk.
     struct Found {
         var log: MetadataLog
         var state: LogState
-        /// The newest snapshot; the log begins at its end or before.
+        /// The newest snapshot; the log starts at or before its end.
         var snapshot: SnapshotID?
         var voters: VoterHistory
-        /// The records of the snapshot that the directory was formatted with.
+        /// The records of the bootstrap snapshot.
         var bootstrapRecords: [[UInt8]] = []
-        /// Whether there is any snapshot; a new directory has one as well.
+        /// Whether any snapshot exists, including the bootstrap snapshot.
         var hasSnapshot = false
     }
 
-    /// Opens the log, and sees to it that the log and its snapshots together hold everything.
+    /// Opens the log, and verifies that the log and its snapshots together cover all records.
     ///
-    /// - Parameter directory: that of a controller; `nil` for an observer.
+    /// - Parameter directory: a controller's log directory; `nil` for an observer.
     static func open(
         directory: LogDirectory?, path: String, segmentBytes: Int, fileSystem: any FileSystem
     ) throws(QuorumError) -> Found {
@@ -63,7 +61,7 @@ final class MetadataLog {
         do throws(QuorumError) {
             return try open(nil, folder, config, fileSystem)
         } catch {
-            // An observer's log is a copy: what is damaged is removed and fetched again.
+            // An observer's log is only a copy: delete it if it is corrupt, and refetch it.
             guard error.isOfMetadataFiles else { throw error }
             do throws(FileError) {
                 try fileSystem.removeRecursively(folder)
@@ -116,7 +114,7 @@ final class MetadataLog {
         }
     }
 
-    /// Puts together what the log and the snapshots say.
+    /// Reconciles the log with the snapshots.
     private func found(
         _ ids: [SnapshotID], in folder: String, _ fileSystem: any FileSystem
     ) throws(QuorumError) -> Found {
@@ -128,12 +126,12 @@ final class MetadataLog {
             epoch: { self.log.epoch(at: $0) })
         {
         case .whole:
-            // Damage at the beginning of the snapshot shows now, and not only when it is loaded.
+            // Detect a corrupt snapshot header now, before the snapshot is loaded.
             if let newest { _ = try SnapshotReader(path: path(newest), fileSystem: fileSystem) }
         case .incomplete:
             throw .missingSnapshot(folder: folder, logStart: log.logStartOffset)
         case .replaceLog(let id):
-            // The snapshot has to be whole before anything is removed for its sake.
+            // R21: verify the whole snapshot before the log is discarded.
             var reader = try SnapshotReader(path: path(id), fileSystem: fileSystem)
             try reader.finish()
             do throws(LogError) {
@@ -143,8 +141,7 @@ final class MetadataLog {
             }
         }
         try alignStart(ids)
-        // The voters before the log's first record are those of the snapshot that the log starts at, or
-        // else of the newest one.
+        // The base voter set comes from the snapshot at the log start offset, or else from the newest one.
         let base = ids.last { $0.endOffset <= log.logStartOffset } ?? newest
         var voters = VoterHistory(base: nil, baseOffset: nil)
         if let base {
@@ -155,7 +152,7 @@ final class MetadataLog {
                 while let record = try reader.next() {
                     guard records.count < Self.maxBootstrapRecords else {
                         throw .damagedSnapshot(
-                            path: path(base), reason: "more records than any new cluster has")
+                            path: path(base), reason: "too many records for a bootstrap snapshot")
                     }
                     records.append(record)
                 }
@@ -168,9 +165,9 @@ final class MetadataLog {
             hasSnapshot: !ids.isEmpty)
     }
 
-    /// Moves the start of a log that lacks its first records to where a snapshot ends.
+    /// Advances a nonzero log start offset to the end of a snapshot.
     ///
-    /// An observer's log starts with its first segment, which may begin below the snapshot's end.
+    /// An observer's log starts with its first segment, which may start below the snapshot's end.
     private func alignStart(_ ids: [SnapshotID]) throws(QuorumError) {
         guard log.logStartOffset > 0,
             let id = ids.first(where: { $0.endOffset >= log.logStartOffset })
@@ -183,7 +180,6 @@ final class MetadataLog {
         epochBeforeStart = id.epoch
     }
 
-    /// More records than any new cluster begins with.
     private static let maxBootstrapRecords = 10_000
 
     /// Finds the voter sets in the log's control batches.
@@ -216,7 +212,7 @@ final class MetadataLog {
         }
     }
 
-    /// The log as the state machine sees it: its ends, and where the records of each epoch start.
+    /// The log's offsets and epochs for the state machine; `nil` if they are inconsistent.
     private var state: LogState? {
         var epochs: [EpochStart] = []
         var offset = log.logStartOffset
@@ -232,21 +228,20 @@ final class MetadataLog {
             endOffset: log.logEndOffset, epochs: epochs)
     }
 
-    /// Drops the whole log; the next record is the one at the snapshot's end.
+    /// Discards the log, and restarts it at the snapshot's end offset.
     func reset(to id: SnapshotID) throws(LogError) {
         try log.truncateFully(andStartAt: id.endOffset)
         epochBeforeStart = id.epoch
     }
 
-    /// Begins to move the log's start to `offset`; `nil` if the log starts there already, or above.
+    /// Prepares to advance the log start offset; `nil` if it is already at or above `offset`.
     ///
-    /// The ticket blocks, so another thread performs it.
+    /// The ticket blocks, so it must be performed on another thread.
     func prepareStart(at offset: Offset) throws(LogError) -> LogStartTicket? {
         try log.prepareStart(offset)
     }
 
-    /// Lets the log start where `ticket`, which was performed, says, unless the log was truncated meanwhile;
-    /// returns the segments whose files another thread has to remove.
+    /// Applies a performed ticket, unless the log was truncated since; returns the segments to delete.
     func completeStart(_ ticket: LogStartTicket) -> RetiredSegments? {
         log.completeStart(ticket)
     }
@@ -260,7 +255,7 @@ final class MetadataLog {
         do throws(RecordError) {
             headers = try RecordBatches.headers(of: batch)
         } catch {
-            throw .offline("a batch that this node has made is malformed: \(error)")
+            throw .offline("a batch created by this node is malformed: \(error)")
         }
         let range = try log.appendAsLeader(batch, headers: headers, leaderEpoch: epoch)
         invariant(
@@ -280,9 +275,9 @@ final class MetadataLog {
         try log.read(from: offset, below: end, maxBytes: maxBytes)
     }
 
-    /// What has to be made durable; `nil` when everything is.
+    /// Returns the flush to perform; `nil` if everything is durable.
     func prepareFlush() -> FlushTicket? {
-        // With the epochs at once: by them a voter knows a rotten one, which could win it an election (R7).
+        // R7: flush the epoch file too. It exposes a batch epoch corrupted by bit rot, which could win an election.
         let ticket = log.prepareFlush(withEpochs: true)
         return ticket.isEmpty ? nil : ticket
     }
@@ -291,7 +286,7 @@ final class MetadataLog {
         log.completeFlush(ticket)
     }
 
-    /// What the directory should note, if that has changed; another thread writes it.
+    /// Returns the checkpoint for another thread to write; `nil` if it is unchanged.
     func newCheckpoint(highWatermark: Offset) -> (LogDirectory, LogCheckpoint)? {
         guard let directory, let checkpoint = log.checkpoint(highWatermark: highWatermark),
             checkpoint != noted
@@ -299,18 +294,18 @@ final class MetadataLog {
         return (directory, checkpoint)
     }
 
-    /// The directory has noted the checkpoint.
+    /// Records that the checkpoint was written.
     func completeCheckpoint(_ checkpoint: LogCheckpoint) {
         noted = checkpoint
         committedOffset = max(committedOffset, checkpoint.highWatermark)
     }
 
-    /// - Parameter committed: everything below is committed, which is noted for the next start.
+    /// - Parameter committed: the high watermark to checkpoint for the next start.
     func close(clean: Bool, committed: Offset = 0) throws(LogError) {
         if clean, let directory {
             try log.flush()
             if let checkpoint = log.checkpoint(highWatermark: max(committed, committedOffset)) {
-                // Without this note the next start knows less, which is safe.
+                // If this fails, the next start uses an older checkpoint, which is safe.
                 try? directory.checkpoint([Self.folder: checkpoint])
             }
             try directory.closeLog(log)

@@ -4,17 +4,17 @@ package import Raft
 internal import Records
 package import Storage
 
-/// One record of the metadata log or of a snapshot, for people to look at.
+/// A record of the metadata log or a snapshot, for inspection.
 package struct MetadataLogEntry: Hashable, Sendable {
     package enum Content: Hashable, Sendable {
         /// The bytes of a metadata record.
         case record([UInt8])
-        /// One of the quorum's own records: what it is called, and its fields as JSON.
+        /// A control record's type name, and its fields as JSON.
         case control(type: String, json: String)
     }
 
     package var offset: Offset
-    /// Where its batch begins; the records of a batch were decided and committed together.
+    /// The base offset of its batch, whose records were committed atomically.
     package var batchOffset: Offset
     package var epoch: LeaderEpoch
     /// In milliseconds since 1970.
@@ -22,9 +22,7 @@ package struct MetadataLogEntry: Hashable, Sendable {
     package var content: Content
 }
 
-/// Reads the records in a segment or a snapshot of the metadata log, without a node.
-///
-/// Every batch's checksum is compared, and only one is in memory at a time.
+/// Reads a metadata log segment or snapshot offline, one batch at a time, and verifies the checksums.
 package struct MetadataLogReader {
     package let path: String
     /// The snapshot's end and epoch; `nil` for a segment.
@@ -34,7 +32,7 @@ package struct MetadataLogReader {
     private var entries: ArraySlice<MetadataLogEntry> = []
     private var hasFooter = false
 
-    /// - Throws: `QuorumError.unreadable` when the file is neither, going by its name.
+    /// - Throws: `QuorumError.unreadable` if the name is not that of a segment or snapshot.
     package init(path: String, fileSystem: any FileSystem = .local) throws(QuorumError) {
         self.path = path
         let name = path.split(separator: "/").last ?? ""
@@ -46,7 +44,7 @@ package struct MetadataLogReader {
         } else {
             throw .unreadable(
                 path: path,
-                reason: "a segment is called <20 digits>.log, a snapshot "
+                reason: "a segment must be named <20 digits>.log, a snapshot "
                     + "<20 digits>-<10 digits>\(SnapshotFile.suffix)")
         }
         do throws(FileError) {
@@ -59,7 +57,7 @@ package struct MetadataLogReader {
         }
     }
 
-    /// Whether a file is a segment or a snapshot, going by its name.
+    /// Whether the file is named like a segment or a snapshot.
     package static func canRead(_ path: String) -> Bool {
         let name = path.split(separator: "/").last ?? ""
         return SnapshotFile.id(named: name) != nil || segmentBase(name) != nil
@@ -73,16 +71,15 @@ package struct MetadataLogReader {
         return Offset(base)
     }
 
-    /// The next record; `nil` at the end of the file.
+    /// Returns the next record; `nil` at the end of the file.
     ///
-    /// - Throws: `QuorumError.unreadable`, which says from which byte on the file is damaged; the records
-    ///   before are right.
+    /// - Throws: `QuorumError.unreadable`, with the byte position of the corruption; earlier records are valid.
     package mutating func next() throws(QuorumError) -> MetadataLogEntry? {
         while true {
             if let entry = entries.popFirst() { return entry }
             guard let (header, bytes) = try nextBatch() else {
                 guard snapshot == nil || hasFooter else {
-                    throw unreadable("the snapshot's footer is missing, so it is not whole")
+                    throw unreadable("the snapshot is incomplete: its footer is missing")
                 }
                 return nil
             }
@@ -120,7 +117,7 @@ package struct MetadataLogReader {
 }
 
 extension MetadataLogEntry {
-    /// The records of one whole batch, the quorum's own included.
+    /// Returns the records of one batch, including control records.
     static func all(
         in batch: ByteBuffer, of header: RecordBatchHeader
     ) throws(QuorumRecordError) -> [MetadataLogEntry] {

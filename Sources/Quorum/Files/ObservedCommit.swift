@@ -3,19 +3,18 @@ internal import Raft
 internal import Records
 internal import Storage
 
-/// Up to where an observer knows the metadata log to be committed, and which batch was the last one.
+/// The end of the metadata that an observer knows to be committed, and a fingerprint of the last batch.
 ///
-/// A broker acts on the metadata: it gives up replicas that the metadata does not assign to it. So it
-/// must not take another log for the one that it has followed, as there may be when the controllers
-/// were formatted anew under the old cluster id, or restored from an old copy. Offset and epoch alone
-/// don't tell: a new log counts both from the start, and may have grown past the old one. Therefore the
-/// last batch is compared, whose checksum covers the time at which it was written.
+/// A broker deletes replicas that the metadata does not assign to it. So it must detect a different log, as after the
+/// controllers were reformatted with the old cluster id or restored from an old backup. Offset and epoch are not
+/// enough: a new log restarts both, and may have grown past the old one. The last batch's checksum covers its
+/// timestamp, and so identifies the log.
 struct ObservedCommit: Hashable, Sendable {
     /// The offset after the last record.
     var endOffset: Offset
     /// The epoch of the last record.
     var epoch: LeaderEpoch
-    /// The batch that ends there; `nil` where only a snapshot is known, which does not hold it.
+    /// The last batch; `nil` if only a snapshot is known.
     var batch: Batch?
 
     struct Batch: Hashable, Sendable {
@@ -37,28 +36,28 @@ struct ObservedCommit: Hashable, Sendable {
 
     // MARK: Comparing
 
-    /// Whether a leader's log holds what was committed.
+    /// Whether a leader's log contains the committed records.
     enum Comparison: Hashable {
         case same
-        /// It does not; says what was found instead.
+        /// It does not; carries a description of the mismatch.
         case other(String)
-        /// The answer does not tell.
+        /// The response is inconclusive.
         case unknown
     }
 
-    /// From where on a leader is asked for records, to compare them: the start of the last batch.
+    /// The fetch offset for the comparison: the base offset of the last batch.
     var firstOffset: Offset { batch?.baseOffset ?? endOffset }
     /// The epoch of the record before `firstOffset`.
     var epochBefore: LeaderEpoch { batch?.epochBefore ?? epoch }
 
-    /// Judges by a leader's answer to a fetch at `firstOffset`.
+    /// Compares with a leader's response to a fetch at `firstOffset`.
     ///
-    /// - Parameter first: the header of the first batch in the answer.
+    /// - Parameter first: the header of the first batch in the response.
     func compare(with answer: FetchResponse, first: RecordBatchHeader?) -> Comparison {
         let committed = "records up to offset \(endOffset) in epoch \(epoch) were committed"
         switch answer.outcome {
         case .records:
-            // The leader has compared offset and epoch of what lies before.
+            // The leader has already matched the preceding offset and epoch.
             guard let batch else { return .same }
             guard let first else {
                 return .other("their log ends at offset \(batch.baseOffset), but \(committed)")
@@ -69,12 +68,13 @@ struct ObservedCommit: Hashable, Sendable {
             return isSame
                 ? .same
                 : .other(
-                    "they hold other records at offset \(batch.baseOffset), where \(committed)")
+                    "they have different records at offset \(batch.baseOffset), where \(committed)")
         case .diverging(let end):
             return .other(
-                "their log leaves this broker's at offset \(end.endOffset), but \(committed)")
+                "their log diverges from this broker's at offset \(end.endOffset), but \(committed)"
+            )
         case .snapshot(let id):
-            // The leader has no such batch any more, and the snapshot stands for it if it reaches as far.
+            // The leader has removed the batch, so accept a snapshot that covers it.
             return id.endOffset >= endOffset && id.epoch >= epoch
                 ? .same : .other("their snapshot ends at offset \(id.endOffset), but \(committed)")
         case .notLeader, .fencedEpoch, .unknownEpoch, .offsetOutOfRange, .unavailable:
@@ -84,7 +84,7 @@ struct ObservedCommit: Hashable, Sendable {
 
     // MARK: On disk
 
-    /// Beside the folder of the metadata log, which is only a copy and may be fetched anew.
+    /// Stored outside the metadata log's folder, which may be deleted and refetched.
     static let fileName = "committed-metadata"
 
     func write(to directory: String, _ fileSystem: any FileSystem) throws(FileError) {
@@ -94,7 +94,7 @@ struct ObservedCommit: Hashable, Sendable {
             Self.fileName, in: directory, with: CheckpointText.encode(lines, version: 0))
     }
 
-    /// What was noted last; `nil` if nothing was, or the file is damaged.
+    /// Reads the checkpoint; `nil` if it is missing or corrupt.
     static func read(
         from directory: String, _ fileSystem: any FileSystem
     ) throws(FileError) -> ObservedCommit? {

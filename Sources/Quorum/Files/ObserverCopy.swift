@@ -1,20 +1,19 @@
 internal import Essentials
 package import Storage
 
-/// A broker's copy of the metadata, and its note of what was committed, for commands that run while the
-/// broker does not.
+/// Offline operations on a broker's copy of the metadata log and its commit checkpoint.
 package enum ObserverCopy {
-    /// The end of the names of files that were set aside.
+    /// The suffix of quarantined files.
     private static let suffix = ".replaced"
 
-    /// Sets the copy and the note aside, so that the broker follows whichever quorum it finds next.
+    /// Quarantines the log and the checkpoint, so that the broker follows the next quorum that it finds.
     ///
-    /// Nothing is deleted, and no partition's log is touched.
+    /// Nothing is deleted, and no partition log is touched.
     /// - Parameters:
-    ///   - directory: the metadata log's.
-    ///   - logDirectories: all that the broker locks while it runs.
-    ///   - timestamp: now, in milliseconds since 1970; it becomes part of the new names.
-    /// - Returns: the new paths of what was set aside; none if there was nothing.
+    ///   - directory: the metadata log directory.
+    ///   - logDirectories: all directories that the running broker locks.
+    ///   - timestamp: the current time in milliseconds since 1970, used in the new names.
+    /// - Returns: the new paths.
     /// - Throws: `LogError.inUse` while the broker runs.
     package static func setAside(
         in directory: String, logDirectories: [String], timestamp: Int64,
@@ -28,7 +27,7 @@ package enum ObserverCopy {
         }
         do throws(FileError) {
             var moved: [String] = []
-            // The note comes last: as long as it is there the broker refuses another quorum.
+            // The checkpoint moves last: while it exists, the broker rejects another quorum.
             for name in [LogDirectory.metadataFolder, ObservedCommit.fileName] {
                 let path = "\(directory)/\(name)"
                 guard try fileSystem.contents(of: directory).contains(name) else { continue }

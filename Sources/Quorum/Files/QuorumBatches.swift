@@ -4,9 +4,9 @@ internal import Raft
 internal import Records
 internal import Storage
 
-/// The record batches of the metadata log: decisions, and the control batch that starts an epoch.
+/// Builds and parses the record batches of the metadata log.
 enum QuorumBatches {
-    /// One batch of these records, which apply together or not at all.
+    /// Builds one atomic batch of these records.
     static func data(_ records: [[UInt8]]) -> ByteBuffer {
         var builder = RecordBatchBuilder(
             capacity: 128 + records.reduce(0) { $0 + $1.count + 16 })
@@ -17,7 +17,6 @@ enum QuorumBatches {
         return builder.finish()
     }
 
-    /// Who leads, of which voters, elected by whom.
     static func leaderChange(_ change: LeaderChange) -> ByteBuffer {
         var batch = ControlRecord.leaderChange(
             leader: change.leader, voters: change.voters, grantingVoters: change.grantingVoters
@@ -25,13 +24,12 @@ enum QuorumBatches {
         return batch.finish()
     }
 
-    /// The voter set from this record on.
     static func voters(_ set: VoterSet) -> ByteBuffer {
         var batch = ControlRecord.voters(set).batch(timestamp: SystemClock.unixMilliseconds)
         return batch.finish()
     }
 
-    /// The spans of whole batches, for the state machine.
+    /// Returns the spans of the batches, for the state machine.
     static func spans(of batches: ByteBuffer) throws(QuorumRecordError) -> [BatchSpan] {
         var index = batches.readerIndex
         var spans: [BatchSpan] = []
@@ -66,7 +64,7 @@ enum QuorumBatches {
         return nil
     }
 
-    /// Each of the whole batches in `bytes`, checksums checked.
+    /// Splits `bytes` into batches, and verifies their checksums.
     static func wholeBatches(
         in bytes: ByteBuffer
     ) throws(QuorumRecordError) -> [(header: RecordBatchHeader, bytes: ByteBuffer)] {

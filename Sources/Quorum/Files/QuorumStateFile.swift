@@ -4,10 +4,9 @@ internal import Raft
 internal import Records
 internal import Storage
 
-/// The file that keeps a replica's epoch and vote: `quorum-state`, JSON, replaced as a whole.
+/// The `quorum-state` file: a replica's epoch and vote as JSON, replaced atomically.
 ///
-/// The last field is the checksum of all the others; a file without one was written by an earlier
-/// release.
+/// The last field is a checksum of the others; files from earlier releases lack it.
 struct QuorumStateFile: Sendable {
     static let name = "quorum-state"
     private static let maxSize = 1 << 16
@@ -23,39 +22,38 @@ struct QuorumStateFile: Sendable {
         var leaderEpoch: Int32
         /// -1 for none.
         var leaderId: Int32
-        /// Absent for no vote; -1 for a vote that counts as spent.
+        /// Absent if there is no vote; -1 for an unknown vote that counts as cast.
         var votedId: Int32?
         var votedDirectoryId: String?
-        /// Absent for a voter that knows its past.
+        /// The raw `VoterIntegrity`; absent if the state is intact.
         var past: String?
     }
 
-    /// What was found.
     enum Found {
         case missing
-        /// The file can't be read, or is not what was written.
+        /// The file is unreadable or corrupt.
         case damaged(reason: String)
         case state(ElectionState)
     }
 
-    /// The state as last written.
+    /// Reads the last persisted state.
     ///
-    /// - Throws: when the file is whole, and not for this node.
+    /// - Throws: if the file is valid but has an unknown version or another cluster's id.
     func read(clusterID: String) throws(QuorumError) -> Found {
         let bytes: [UInt8]?
         do throws(FileError) {
             guard let size = try fileSystem.size(of: path) else { return .missing }
-            // A larger file was not written by this node, but the file is not missing either.
+            // An oversized file counts as corrupt, not as missing.
             bytes = size <= Self.maxSize ? try fileSystem.readFile(path) : nil
         } catch {
             return .damaged(reason: "\(error)")
         }
-        guard let bytes else { return .damaged(reason: "it is too large") }
+        guard let bytes else { return .damaged(reason: "the file is too large") }
         guard Self.hasValidChecksum(bytes) else {
-            return .damaged(reason: "its checksum is that of other bytes")
+            return .damaged(reason: "checksum mismatch")
         }
         guard let content = try? JSONDecoder().decode(Content.self, from: Data(bytes)) else {
-            return .damaged(reason: "not the JSON that was written")
+            return .damaged(reason: "malformed JSON")
         }
         guard content.dataVersion == 1 else {
             throw .damagedState(path: path, reason: "unknown version \(content.dataVersion)")
@@ -77,7 +75,7 @@ struct QuorumStateFile: Sendable {
             }
         }
         guard let past = content.past.map({ VoterPast(rawValue: $0) }) ?? .known else {
-            return .damaged(reason: "a past that is called \(content.past ?? "")")
+            return .damaged(reason: "unknown value of \"past\": \(content.past ?? "")")
         }
         return .state(
             ElectionState(
@@ -85,7 +83,7 @@ struct QuorumStateFile: Sendable {
                 leader: content.leaderId < 0 ? nil : NodeID(content.leaderId), past: past))
     }
 
-    /// Gives a file that is damaged another name, for somebody to look at.
+    /// Renames a corrupt file, keeping it for inspection.
     func setAside() throws(FileError) {
         try fileSystem.rename(path, to: path + ".damaged")
         try fileSystem.syncDirectory(directory)
@@ -101,7 +99,7 @@ struct QuorumStateFile: Sendable {
         return Array(text) == adding(checksum: Array(text[..<start]) + [UInt8(ascii: "}")])
     }
 
-    /// The object with one field more: the checksum of what it was.
+    /// Returns the JSON object with its checksum appended as the last field.
     private static func adding(checksum object: [UInt8]) -> [UInt8] {
         let digits = String(object.withUnsafeBytes { CRC32C.checksum($0) }, radix: 16)
         let padding = String(repeating: "0", count: max(0, 8 - digits.utf8.count))

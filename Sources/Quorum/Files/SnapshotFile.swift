@@ -5,7 +5,7 @@ internal import Storage
 /// The names of snapshots in the folder of the metadata log: `<end offset>-<epoch>.checkpoint`.
 package enum SnapshotFile {
     package static let suffix = ".checkpoint"
-    /// The end of the name of a snapshot that is being written or fetched; such a file is never read.
+    /// The suffix of a snapshot that is being written or fetched (R21: a partial snapshot is never loaded).
     static let partSuffix = ".checkpoint.part"
 
     /// 20 digits of the end offset, and 10 of the epoch.
@@ -15,7 +15,7 @@ package enum SnapshotFile {
 
     static func partName(of id: SnapshotID) -> String { name(of: id) + ".part" }
 
-    /// The snapshot that a file of this name holds; `nil` if no snapshot is called that.
+    /// Parses a snapshot file name; `nil` if it is not one.
     package static func id(named name: some StringProtocol) -> SnapshotID? {
         guard name.hasSuffix(suffix) else { return nil }
         let parts = name.dropLast(suffix.count).split(
@@ -32,7 +32,7 @@ package enum SnapshotFile {
         return String(repeating: "0", count: max(0, count - text.count)) + text
     }
 
-    /// The whole snapshots in `folder`, the oldest first; none if it isn't there.
+    /// Lists the complete snapshots in `folder`, oldest first; empty if the folder is missing.
     static func all(
         in folder: String, _ fileSystem: any FileSystem
     ) throws(FileError) -> [SnapshotID] {
@@ -40,7 +40,7 @@ package enum SnapshotFile {
         return try fileSystem.contents(of: folder).compactMap { id(named: $0) }.sorted()
     }
 
-    /// Removes what was being written or fetched when the last process ended.
+    /// Deletes the partial snapshots that the previous process left.
     static func removeParts(
         in folder: String, _ fileSystem: any FileSystem
     ) throws(FileError) {

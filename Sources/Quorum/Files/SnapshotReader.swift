@@ -4,15 +4,14 @@ package import Raft
 internal import Records
 package import Storage
 
-/// Reads a snapshot from its start to its footer, one batch in memory at a time.
+/// Reads a snapshot from its header to its footer, one batch in memory at a time.
 ///
-/// A file that is not as `SnapshotWriter` writes it is refused: for a wrong checksum, a gap, bytes behind
-/// the footer, and above all for a missing footer. The records that were read may be used only when
-/// `next` has returned `nil`.
+/// It rejects a checksum mismatch, an offset gap, trailing bytes and a missing footer. The records may be used only
+/// after `next` has returned `nil` (R21).
 package struct SnapshotReader: Sendable {
     package let path: String
     package let id: SnapshotID
-    /// The voter set in force at its end.
+    /// The voter set at the snapshot's end offset.
     package private(set) var voters: VoterSet?
     /// When the last record it replaces was appended, in milliseconds since 1970.
     package private(set) var lastContainedTimestamp: Int64 = -1
@@ -22,7 +21,7 @@ package struct SnapshotReader: Sendable {
     private var records: RecordReader?
     private var isFinished = false
 
-    /// Opens a snapshot and reads what stands before its records.
+    /// Opens a snapshot and reads its leading control records.
     package init(
         path: String, fileSystem: any FileSystem = .local
     ) throws(QuorumError) {
@@ -36,7 +35,7 @@ package struct SnapshotReader: Sendable {
         try self.init(id, path: path, fileSystem: fileSystem)
     }
 
-    /// Opens a file that is to become the snapshot `id`, whatever name it has now.
+    /// Opens a file as the snapshot `id`, regardless of its name.
     init(_ id: SnapshotID, path: String, fileSystem: any FileSystem) throws(QuorumError) {
         self.path = path
         self.id = id
@@ -84,7 +83,7 @@ package struct SnapshotReader: Sendable {
         return nil
     }
 
-    /// Reads all that is left, and throws unless the snapshot is whole.
+    /// Reads the rest of the snapshot, and throws unless it is complete and valid.
     package mutating func finish() throws(QuorumError) {
         while try next() != nil {}
     }
@@ -97,8 +96,7 @@ package struct SnapshotReader: Sendable {
         }
     }
 
-    /// Goes on to the next batch, and returns its records if it is a control batch; `nil` if `records`
-    /// reads it.
+    /// Reads the next batch and returns its control records; `nil` for a data batch, which `records` then reads.
     private mutating func control() throws(QuorumError) -> [ControlRecord]? {
         guard let (header, bytes) = try nextBatch() else {
             throw damaged("it ends at byte \(file.position) without a footer")

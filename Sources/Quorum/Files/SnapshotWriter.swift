@@ -4,16 +4,15 @@ package import Raft
 internal import Records
 package import Storage
 
-/// Writes a snapshot of the metadata: record batches in Kafka's layout (KIP-630).
+/// Writes a metadata snapshot as record batches in Kafka's layout (KIP-630).
 ///
-/// A control batch with the header, one with the voters, data batches, and last a control batch with the
-/// footer. Base offsets run on from 0 without a gap, so that a missing piece shows. The file is written
-/// under another name, and gets its own only when all of it is durable. The same state gives the same
-/// bytes on every node.
+/// The file has a header, the voters, data batches and a footer. Offsets are contiguous from 0, so that a missing batch
+/// is detected. It is written under a temporary name and renamed once durable (R21). The same state produces the same
+/// bytes on every node (R20).
 ///
-/// A value for one thread; only one batch is in memory.
+/// Not thread-safe; only one batch is in memory.
 package struct SnapshotWriter {
-    /// A batch that has grown to this is written.
+    /// The size at which a batch is flushed.
     private static let batchBytes = 256 << 10
 
     package let id: SnapshotID
@@ -26,11 +25,11 @@ package struct SnapshotWriter {
     /// The bytes written.
     package private(set) var size = 0
 
-    /// Begins a snapshot in the folder of the metadata log.
+    /// Starts a snapshot in the metadata log's folder.
     ///
     /// - Parameters:
-    ///   - voters: the voter set in force at its end; `nil` if the log had none.
-    ///   - timestamp: when the last record it replaces was appended, in milliseconds since 1970.
+    ///   - voters: the voter set at the end offset; `nil` if the log had none.
+    ///   - timestamp: the append time of the last contained record, in milliseconds since 1970.
     package init(
         _ id: SnapshotID, in folder: String, voters: VoterSet?, timestamp: Int64,
         fileSystem: any FileSystem = .local
@@ -54,7 +53,6 @@ package struct SnapshotWriter {
         }
     }
 
-    /// Adds a record; they are read back in this order.
     package mutating func append(_ record: [UInt8]) throws(QuorumError) {
         if batch.recordCount > 0, batch.byteCount + record.count > Self.batchBytes {
             try flush()
@@ -62,7 +60,7 @@ package struct SnapshotWriter {
         batch.append(key: [UInt8]?.none, value: record, timestamp: timestamp)
     }
 
-    /// Ends the snapshot, which is durable and has its name when this returns.
+    /// Writes the footer, syncs the file and renames it to its final name.
     package mutating func finish() throws(QuorumError) {
         try flush()
         try write(ControlRecord.snapshotFooter)
@@ -74,12 +72,12 @@ package struct SnapshotWriter {
         }
     }
 
-    /// Removes what was written so far.
+    /// Deletes the partial file.
     package func abandon() {
         try? fileSystem.remove("\(folder)/\(SnapshotFile.partName(of: id))")
     }
 
-    /// Gives a snapshot that is whole and durable its name.
+    /// Renames a complete, synced snapshot to its final name.
     static func publish(
         _ id: SnapshotID, in folder: String, _ fileSystem: any FileSystem
     ) throws(FileError) {
@@ -112,11 +110,9 @@ package struct SnapshotWriter {
     }
 }
 
-/// The snapshot that a controller's first start finds: the voters of the new cluster, and its first
-/// records.
+/// The snapshot written by formatting: the initial voters and records of a new cluster.
 ///
-/// The snapshot's end is offset 0, so it replaces nothing and is never handed to another node. The
-/// first leader writes what it says into the log.
+/// Its end offset is 0, so it covers no records and is never served. The first leader writes its contents to the log.
 package enum BootstrapSnapshot {
     package static let id = SnapshotID(endOffset: 0, epoch: 0)
 

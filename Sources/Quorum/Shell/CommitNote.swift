@@ -1,35 +1,35 @@
 internal import Essentials
 
-/// What an observer knows to be committed, and what of that is on its disk.
+/// An observer's latest known commit, and the state of its checkpoint on disk.
 struct CommitNote {
     /// `nil` on a new broker.
     private(set) var known: ObservedCommit?
     /// As last written, or being written.
     private var written: ObservedCommit?
     private var isWriting = false
-    /// Whether nothing is written yet, so that a start that is cut short leaves no note.
+    /// Whether writes are deferred, so that an interrupted start leaves no checkpoint.
     var isKeptBack = false
 
-    /// What the disk does not say yet, and may.
+    /// The commit to write; `nil` if the checkpoint is current or deferred.
     var unwritten: ObservedCommit? { known == written || isKeptBack ? nil : known }
 
-    /// Whether nothing was ever written, so that the first note is urgent.
+    /// Whether no checkpoint was ever written.
     var isNew: Bool { written == nil }
 
-    /// Takes over what the last process noted.
+    /// Restores the previous process's checkpoint.
     mutating func recall(_ commit: ObservedCommit?) {
         known = commit
         written = commit
     }
 
-    /// Returns whether `commit` goes further than what was known.
+    /// Returns whether `commit` is beyond the known one.
     mutating func raise(to commit: ObservedCommit) -> Bool {
         guard commit.endOffset > known?.endOffset ?? 0 else { return false }
         known = commit
         return true
     }
 
-    /// What is to be written now; `nil` if nothing is, or an older note is still being written.
+    /// Returns the commit to write now; `nil` if there is none or a write is in progress.
     mutating func beginWriting() -> ObservedCommit? {
         guard !isWriting, let next = unwritten else { return nil }
         isWriting = true

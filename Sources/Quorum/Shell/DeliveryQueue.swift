@@ -1,44 +1,43 @@
 internal import Essentials
 internal import Raft
 
-/// Something that the listener has to be told, in its place.
+/// A notification for the listener.
 enum Delivery: Hashable {
     /// Committed batches up to here, exclusive.
     case batches(below: Offset)
-    /// A snapshot in place of all that was handed out before.
+    /// A snapshot that replaces all earlier deliveries.
     case load(SnapshotID)
     case startedLeading(LeaderEpoch)
     case stoppedLeading(LeaderEpoch)
 }
 
-/// What the listener has still to be told, in the order of the log.
+/// The pending notifications for the listener, in log order.
 struct DeliveryQueue {
     private enum State {
         case idle
-        /// The listener is being told, and what it does meanwhile may add to the queue.
+        /// The listener is being called, and may reentrantly add to the queue.
         case telling
-        /// A snapshot is read for the listener; what comes after it waits.
+        /// A snapshot is loading; later deliveries wait.
         case loading(SnapshotID)
     }
 
     private var state = State.idle
     private var waiting: [Delivery] = []
 
-    /// Whether a snapshot is being read for the listener.
     var isLoading: Bool {
         if case .loading = state { true } else { false }
     }
 
     mutating func append(_ delivery: Delivery) { waiting.append(delivery) }
 
-    /// Returns whether the caller is the one to tell the listener what waits.
+    /// Returns whether the caller should drain the queue; `false` if it is already draining or loading.
     mutating func begin() -> Bool {
         guard case .idle = state else { return false }
         state = .telling
         return true
     }
 
-    /// The next thing to tell; `nil` when nothing waits, or a snapshot has to be loaded first.
+    /// Returns the next delivery; `nil` if the queue is empty or a snapshot is loading.
     mutating func next() -> Delivery? {
         guard case .telling = state else { return nil }
         guard !waiting.isEmpty else {
@@ -57,9 +56,7 @@ struct DeliveryQueue {
         return true
     }
 
-    /// The log is replaced by a snapshot: what waits of the old one is gone from the disk.
-    ///
-    /// The new snapshot, and how far to go on after it, come next and stand for all of it.
+    /// Drops the deliveries that refer to a replaced log; the new snapshot, delivered next, supersedes them.
     mutating func dropLog() {
         waiting.removeAll { delivery in
             switch delivery {

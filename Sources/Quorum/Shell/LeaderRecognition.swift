@@ -1,27 +1,25 @@
 internal import Essentials
 internal import Raft
 
-/// What an observer makes of the leaders that it meets.
+/// Tracks which leader an observer has verified, and how long it has been rejecting leaders.
 ///
-/// It follows only a leader that has everything that the observer knows to be committed. If a leader does
-/// not, either it was replaced and does not know yet, or the controllers have lost the metadata. The first
-/// ends by itself, so the observer looks for another leader for a while before it gives up. Nothing of its
-/// own is changed in either case.
+/// An observer follows only a leader that has all records known to be committed. A leader without them is stale, or the
+/// controllers have lost the metadata. A stale leader soon resigns, so the observer searches for another for a while
+/// before it fails. It changes no local state in either case.
 struct LeaderRecognition {
-    /// How long leaders are refused before the observer gives up, in fetch timeouts: much longer than it
-    /// takes a leader to resign that was replaced.
+    /// How long to reject leaders before failing, in fetch timeouts; far longer than a stale leader lasts.
     private static let refusalTimeouts = 5
 
-    /// The leader that was found to have what is committed, and the epoch in which it leads.
+    /// The verified leader and its epoch.
     private var recognised: (leader: NodeID, epoch: LeaderEpoch)?
-    /// Since when leaders were refused, and none was recognised.
+    /// When the first leader since the last successful verification was rejected.
     private var refusing: MonotonicTime?
-    /// Since when no leader is known.
+    /// When the observer lost its leader.
     private var leaderless: MonotonicTime?
 
-    /// What to do after a leader was refused.
+    /// What to do after rejecting a leader.
     enum Verdict: Hashable {
-        /// `isFirst` is true once, when this begins.
+        /// `isFirst` is true for the first rejection only.
         case lookForAnother(isFirst: Bool)
         case giveUp
     }
@@ -43,7 +41,7 @@ struct LeaderRecognition {
             ? .lookForAnother(isFirst: isFirst) : .giveUp
     }
 
-    /// The node takes part again, and has to find its leader.
+    /// Starts the leaderless timer when the node rejoins the quorum.
     mutating func beginSearch(now: MonotonicTime) {
         leaderless = leaderless ?? now
     }
@@ -57,9 +55,9 @@ struct LeaderRecognition {
         recognised = nil
     }
 
-    /// Whether to forget the present epoch, after a controller said that it leads in an older one.
+    /// Whether to discard the current epoch after a controller reported that it leads an older one.
     ///
-    /// Whoever told of the newer epoch was not elected in it if no leader was found in all this time.
+    /// If no leader was found for this long, the newer epoch's election failed.
     func mayForgetEpoch(now: MonotonicTime, fetchTimeout: Duration) -> Bool {
         leaderless.map { now - $0 > fetchTimeout * 3 / 2 } ?? false
     }

@@ -1,30 +1,29 @@
 internal import Essentials
 internal import Storage
 
-/// What becomes of a replica of the metadata log after its disk has failed it.
+/// How a metadata replica reacts to a storage error.
 enum MetadataLogVerdict: Hashable {
-    /// It leaves the quorum, and comes back with what is on disk as soon as that can be opened.
+    /// Leave the quorum, and rejoin as soon as the log can be reopened.
     case comeBack
-    /// A controller's files are corrupt: it waits for a leader, and replaces them with that leader's.
+    /// A controller's files are corrupt: wait for a leader, and refetch them from it.
     case refetch(QuorumError)
-    /// It stays away until somebody has looked at the disk.
+    /// Stay out of the quorum until an operator has checked the disk.
     case giveUp(QuorumError)
 
-    /// What is known when the verdict is given.
+    /// The inputs to the decision.
     struct Facts {
-        /// Whether others count on what this replica holds; an observer's log is a copy.
+        /// Whether the quorum relies on this replica's log; an observer's log is only a copy.
         var isController: Bool
-        /// An earlier failure after which nothing in the directory can be relied on.
+        /// An earlier failure that took the directory offline.
         var directoryFailure: LogError?
-        /// The folder of the metadata log.
         var folder: String
-        /// How far the log was read when it failed.
+        /// The read position at the time of the failure.
         var offset: Offset
     }
 
-    /// After the log could not be read or written.
+    /// Decides after a failed read or write.
     init(_ error: LogError, _ facts: Facts) {
-        // What a failed sync has lost can't be known: nothing more is promised with this disk.
+        // It is unknown what a failed sync has lost, so nothing more may be acknowledged from this disk.
         if let failure = facts.directoryFailure {
             self = .giveUp(.storage(failure))
             return
@@ -35,11 +34,11 @@ enum MetadataLogVerdict: Hashable {
         }
         switch error {
         case .io(let error) where error.isOutOfSpace:
-            // A full disk refuses what is written, and the log is as it was. But what a failed sync has
-            // lost of it would be believed to be there.
+            // A write to a full disk leaves the log unchanged. After a failed sync, however, lost records would appear
+            // present.
             self = error.isFailedSync ? .giveUp(.storage(.io(error))) : .comeBack
         case .refused, .producer, .notContiguous, .epochFell, .epochTooNew:
-            // The batches of another replica were no good, and the log is as it was.
+            // Another replica's batches were invalid, and the log is unchanged.
             self = .comeBack
         case .corruptBatch, .missingRecords, .damaged:
             self = .refetch(.damagedLog(path: facts.folder, at: facts.offset))
@@ -48,7 +47,7 @@ enum MetadataLogVerdict: Hashable {
         }
     }
 
-    /// After the log could not be opened again.
+    /// Decides after a failed attempt to reopen the log.
     init(opening error: QuorumError, _ facts: Facts) {
         switch error {
         case .storage(let failure): self.init(failure, facts)

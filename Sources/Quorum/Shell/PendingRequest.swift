@@ -1,13 +1,12 @@
 internal import Essentials
 
-/// A request of another replica that waits for the state machine's answer.
+/// An inbound request that waits for the state machine's response.
 struct PendingRequest: Sendable {
-    /// Why it gets none.
     enum Refusal {
         case stopped, unavailable, tooMany
     }
 
-    /// Of a fetch: the most bytes that its sender takes.
+    /// The response size limit of a fetch.
     let maxBytes: Int
     let answer: @Sendable (Result<PeerResponse, Failure>) -> Void
 
@@ -20,7 +19,7 @@ extension PendingRequest.Refusal {
         case .stopped: Failure(status: .unavailable, "this controller is stopping")
         case .unavailable: Failure(status: .unavailable, "this controller can't write its log")
         case .tooMany:
-            Failure(status: .resourceExhausted, "too many requests wait; try again")
+            Failure(status: .resourceExhausted, "too many pending requests; try again")
         }
     }
 }

@@ -3,39 +3,37 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// Everything that happens to a quorum node, as values.
-///
-/// All of it passes through `QuorumNode.admit`, in the order in which it counts.
+/// An input to a quorum node; every event passes through `QuorumNode.admit`, in order.
 enum QuorumEvent: Sendable {
-    /// Another replica asks something; its answer is owed under this token.
+    /// A request from another replica, with the token for its response.
     case request(PeerRequest, RequestToken)
-    /// Another replica has answered, or will not.
+    /// The response to an outbound request, or its failure.
     case answer(Result<PeerResponse, Failure>, to: PeerQuestion)
-    /// Nobody knows where the replica is that was to be asked.
+    /// The request was not sent, because the peer's address is unknown.
     case addressUnknown(PeerQuestion)
     case connectionLost(to: NodeID)
-    /// Another controller has told this one, whose log is corrupt, who leads.
+    /// The response to a leader probe from this controller, whose log is corrupt.
     case probeAnswered(PeerResponse)
-    /// Something that was begun on the disk has ended; the number is that of the participation it was for.
+    /// A disk operation of the given participation has completed.
     case disk(DiskReport, participation: Int)
-    /// The note of what an observer knows to be committed is written, or could not be.
+    /// The write of an observer's commit checkpoint has completed or failed.
     case commitWritten
     case timer(QuorumTimer)
     case caller(QuorumCall)
 }
 
 enum QuorumTimer: Sendable {
-    /// The state machine's next deadline has come.
+    /// The state machine's next deadline has passed.
     case stateMachine
-    /// The log may be opened again.
+    /// The log may be reopened.
     case reopen
-    /// How far the log is durable is to be noted.
+    /// A checkpoint is due.
     case checkpoint
-    /// What a node looks at every second.
+    /// The periodic checks are due.
     case everySecond
 }
 
-/// What this process wants of its own node.
+/// A request from the local process.
 enum QuorumCall: Sendable {
     case propose(records: [[UInt8]], epoch: LeaderEpoch)
     case changeVoters(VoterChange)
@@ -44,47 +42,46 @@ enum QuorumCall: Sendable {
     case resign
 }
 
-/// Something that was begun on the disk has ended.
+/// The completion of a disk operation.
 enum DiskReport: Sendable {
     case electionWritten(write: UInt64, LogError?)
-    /// The count of truncations is the one from before the flush.
+    /// `truncations` is the count from before the flush.
     case flushed(FlushTicket, truncations: Int, LogError?)
     /// `nil` when the checkpoint could not be written.
     case checkpointWritten(LogCheckpoint?)
-    /// With the snapshot's size, and the flush that came before, if there was one.
+    /// Carries the snapshot's size, and the preceding flush, if any.
     case snapshotTaken(SnapshotID, Result<Int, any Error>, FlushTicket?, begun: MonotonicTime)
-    /// With the voters that a fetched snapshot holds.
+    /// Carries the voters in the fetched snapshot.
     case snapshotVerified(SnapshotID, Result<VoterSet?, any Error>)
-    /// With what is wrong with a snapshot that was served, if anything.
+    /// Carries the error found in a served snapshot, if any.
     case servedSnapshotChecked(QuorumError?)
-    /// With what installs the snapshot's state.
+    /// Carries the closure that installs the snapshot's state.
     case snapshotLoaded(
         SnapshotID, Result<@Sendable () -> Void, any Error>, begun: MonotonicTime)
-    /// The log's new start was noted, or could not be.
+    /// The checkpoint of the new log start offset has completed or failed.
     case logStartNoted(LogStartTicket, LogError?)
     case segmentsRemoved(LogError?)
 }
 
-/// Something that was asked of another replica, for the time when the answer comes.
+/// The context of an outbound request, kept for handling its response.
 struct PeerQuestion: Sendable {
     enum Purpose: Sendable {
-        /// The state machine wants to know.
+        /// A request from the state machine.
         case raft(RaftRequest)
-        /// An observer compares a leader's log with what it knows to be committed, before it sends that
-        /// leader the request of its state machine.
+        /// An observer's verification of a leader's log, which precedes the state machine's request.
         case recognition(of: ObservedCommit, epoch: LeaderEpoch, before: RaftRequest)
-        /// The leader is told where this voter listens.
+        /// A report of this voter's address to the leader.
         case updateVoter
     }
 
     let participation: Int
-    /// The replica that is meant.
+    /// The addressed replica.
     let peer: NodeID
-    /// The replica that is asked: another one when a voter is looked for at a bootstrap server.
+    /// The actual destination, which is a bootstrap server when a voter may have moved.
     let respondent: NodeID
-    /// The state machine's name for its request; of no meaning if it made none.
+    /// The state machine's request id; unused for `updateVoter`.
     let id: RequestID
     let purpose: Purpose
-    /// The most bytes that were asked for.
+    /// The response size limit in the request.
     let maxBytes: Int
 }

@@ -2,9 +2,9 @@ package import Essentials
 package import NIOCore
 internal import Raft
 
-/// What only a leader does for this process: appending records, reading, and handing over.
+/// Leader operations for the local process: proposals, linearizable reads and leadership transfer.
 extension QuorumNode {
-    /// Larger batches may not reach the others in the time that a fetch has.
+    /// A larger batch might not be replicated within the request timeout.
     private static let maxBatchBytes = 4 << 20
 
     private var notLeader: QuorumError { .notLeader(leader, epoch: epoch) }
@@ -13,7 +13,7 @@ extension QuorumNode {
 
     /// Appends one atomic batch as leader of `epoch`, and returns its last record's offset.
     ///
-    /// Nothing is committed yet: the listener is told when it is, or that this node leads no more.
+    /// The listener later receives the committed batch, or `stoppedLeading`.
     package func propose(
         _ records: [[UInt8]], epoch: LeaderEpoch
     ) throws(QuorumError) -> Offset {
@@ -43,10 +43,10 @@ extension QuorumNode {
 
     // MARK: Reading
 
-    /// Makes sure that this node leads, and that all that was committed before was handed out.
+    /// Confirms that this node leads, and waits until all earlier commits are delivered.
     ///
-    /// - Parameter completion: called once, on the event loop, with the end, exclusive, of what was
-    ///   committed; with `notLeader` when another one leads or this one can't tell.
+    /// - Parameter completion: called once, on the event loop, with the high watermark, or with `notLeader` if the
+    ///   leadership cannot be confirmed.
     package func read(_ completion: @escaping (Result<Offset, QuorumError>) -> Void) {
         eventLoop.preconditionInEventLoop()
         guard let running else { return completion(.failure(.stopped)) }
@@ -68,7 +68,7 @@ extension QuorumNode {
         complete(.failure(.notLeader(leader, epoch: epoch)))
     }
 
-    /// Answers the reads whose records were all handed out.
+    /// Completes the confirmed reads whose records have all been delivered.
     func readsMayBeDone(_ running: Participation) {
         let due = running.waiting.confirmedReads.filter { $0.end <= deliveredOffset }
         guard !due.isEmpty else { return }
@@ -76,12 +76,12 @@ extension QuorumNode {
         for read in due { read.complete(.success(read.end)) }
     }
 
-    // MARK: Handing over
+    // MARK: Leadership transfer
 
-    /// Hands the leadership to another voter, or to the best one.
+    /// Transfers the leadership to `successor`, or to the most caught-up voter.
     ///
-    /// A voter that is named is refused unless it proves to be live and caught up (R25).
-    /// - Parameter completion: called once, on the event loop, with whoever leads then.
+    /// A named voter is rejected unless it proves to be live and caught up (R25).
+    /// - Parameter completion: called once, on the event loop, with the new leader.
     package func transferLeadership(
         to successor: NodeID?, deadline: NIODeadline,
         completion: @escaping (Result<(leader: NodeID, epoch: LeaderEpoch), QuorumError>) -> Void
@@ -130,7 +130,8 @@ extension QuorumNode {
             waiting?.complete(
                 .failure(
                     .unknownOutcome(
-                        "no other controller led in time; look at the quorum's status")))
+                        "no other controller became the leader in time; run `millrace quorum status`"
+                    )))
         }
         running.waiting.transfers[token] = WaitingCallers.HandOver(
             epoch: leading, complete: completion, timeout: timeout)
@@ -150,25 +151,26 @@ extension QuorumNode {
             failure = .notLeader(leader, epoch: epoch)
         case .notVoter:
             failure = .refused(
-                .voterNotFound, "only a voter can lead; see the quorum's status for who votes")
+                .voterNotFound, "only a voter can lead; `millrace quorum status` lists the voters")
         case .noSuccessor:
             failure = .refused(
-                .invalidRequest, "there is no other voter to hand the leadership to; add one first")
+                .invalidRequest,
+                "there is no other voter to transfer the leadership to; add one first")
         case .busy:
             failure = .refused(
-                .requestTimedOut, "another hand-over is under way; try again in a moment")
+                .requestTimedOut, "another leadership transfer is in progress; try again shortly")
         case .behind(let records):
             // Not retriable: the leader accepts no writes during each attempt.
             failure = .refused(
                 .invalidRequest,
                 "that controller is \(records) records behind and did not catch up in time; this "
-                    + "one goes on leading")
+                    + "controller remains the leader")
         }
         waiter.timeout.cancel()
         waiter.complete(.failure(failure))
     }
 
-    /// Answers hand-overs once the successor leads.
+    /// Completes the pending transfers once a later epoch has a leader.
     func leaderMayBeKnown() {
         guard let running, let leader else { return }
         let done = running.waiting.handOvers.filter { epoch > $0.value.epoch }
@@ -181,9 +183,9 @@ extension QuorumNode {
         }
     }
 
-    // MARK: Giving up
+    // MARK: Failing callers
 
-    /// Tells every caller that what it waits for will not come of this participation.
+    /// Fails every caller that still waits on this participation.
     func failCallers(_ error: QuorumError, of last: Participation) {
         let all = last.waiting
         last.waiting = WaitingCallers()

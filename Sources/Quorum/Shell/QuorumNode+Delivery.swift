@@ -4,7 +4,7 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// What the listener is told: in the order of the log, and nothing while a snapshot is loaded.
+/// Delivery to the listener: in log order, and paused while a snapshot loads.
 extension QuorumNode {
     /// The most bytes of the log to read at a time.
     private static let deliveryBytes = 1 << 20
@@ -16,7 +16,7 @@ extension QuorumNode {
 
     private func continueDelivering(_ running: Participation) {
         guard running.deliveries.begin() else { return }
-        // What the listener does when it is told something may end the participation.
+        // The listener may end the participation from within a callback.
         while isRunning(running), let delivery = running.deliveries.next() {
             switch delivery {
             case .batches(let end):
@@ -42,6 +42,8 @@ extension QuorumNode {
         below end: Offset, in running: Participation
     ) throws(LogError) {
         while deliveredOffset < end, isRunning(running) {
+            // R23: commit before effect. `end` is a high watermark, so the listener sees only committed batches, each
+            // once and in order (R22).
             let bytes = try running.log.read(
                 from: deliveredOffset, below: end, maxBytes: Self.deliveryBytes)
             guard bytes.readableBytes > 0 else { return }
@@ -75,9 +77,9 @@ extension QuorumNode {
 
     // MARK: Loading a snapshot
 
-    /// Reads a snapshot on another thread, and has the listener install it.
+    /// Reads a snapshot on another thread, then installs it in the listener.
     private func load(_ id: SnapshotID, in running: Participation) {
-        // What was handed out already may go further.
+        // The delivered state may already be newer.
         guard id.endOffset > deliveredOffset, let loader = listener?.load(id) else { return }
         running.deliveries.beginLoading(id)
         let number = running.number
@@ -87,7 +89,7 @@ extension QuorumNode {
             let result = Result<@Sendable () -> Void, any Error> {
                 var reader = try SnapshotReader(path: path(of: id), fileSystem: fileSystem)
                 let install = try loader(&reader)
-                // A loader that stopped early would not have noticed that there is no footer.
+                // A loader that stopped early would miss a missing footer.
                 try reader.finish()
                 return install
             }
@@ -124,7 +126,7 @@ extension QuorumNode {
             metadata: ["path": "\(path)", "error": "\(error)"])
         switch error as? QuorumError {
         case .damagedSnapshot where !options.isController:
-            // An observer's snapshots are copies, as its log is: what is missing is fetched again.
+            // An observer's snapshot is only a copy: delete it and refetch it.
             try? fileSystem.remove(path)
             storageFailed(.damaged(at: id.endOffset), in: running)
         case let known? where options.isController && known.isOfMetadataFiles:

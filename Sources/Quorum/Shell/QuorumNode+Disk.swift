@@ -4,9 +4,9 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// What this replica makes durable.
+/// Persisting the election state, the log and the checkpoints.
 extension QuorumNode {
-    /// How often a flush is tried that has no records to make durable.
+    /// The minimum interval between flushes that have no new records.
     private static let idleFlushInterval = Duration.seconds(1)
 
     // MARK: The election state
@@ -40,14 +40,14 @@ extension QuorumNode {
 
     // MARK: The log
 
-    /// Makes durable what was appended, unless an older flush is under way.
+    /// Flushes the appended records, unless a flush is in progress.
     func flushIfNeeded(_ running: Participation) {
-        // An observer's log is a copy, and nobody counts on it.
+        // The quorum does not rely on an observer's log.
         guard options.isController, isRunning(running), !running.diskWork.contains(.flush),
             let ticket = running.log.prepareFlush()
         else { return }
         let hasRecords = running.log.durableOffset < running.log.endOffset
-        // What else there is to write may have to wait until the disk has space again.
+        // Without new records only auxiliary files are pending, which may fail until the disk has free space.
         if !hasRecords, let time = running.nextIdleFlush, now < time { return }
         running.nextIdleFlush = hasRecords ? nil : now + Self.idleFlushInterval
         running.diskWork.insert(.flush)
@@ -63,7 +63,7 @@ extension QuorumNode {
             var failure: LogError?
             switch result {
             case .success:
-                // Noted here, on this thread, so that it is written before anybody is told.
+                // R11: checkpoint the end on this thread, before the flush is acknowledged to any peer.
                 if let end { acknowledged?.raise(to: end, generation: generation) }
             case .failure(let error): failure = error
             }
@@ -88,7 +88,7 @@ extension QuorumNode {
         flushIfNeeded(origin)
     }
 
-    /// Notes up to where the log is durable and committed, for the next start.
+    /// Checkpoints the recovery point and the high watermark for the next start.
     func writeCheckpoint() {
         guard let running, !running.diskWork.contains(.checkpoint),
             let (directory, checkpoint) = running.log.newCheckpoint(highWatermark: highWatermark)
@@ -101,24 +101,23 @@ extension QuorumNode {
                 try directory.checkpoint([MetadataLog.folder: checkpoint])
                 written = checkpoint
             } catch {
-                logger.warning("the metadata log's recovery point was not noted: \(error)")
+                logger.warning("failed to checkpoint the metadata log's recovery point: \(error)")
             }
             report(.checkpointWritten(written), for: number)
         }
     }
 
-    // MARK: What an observer knows to be committed
+    // MARK: The observer's commit checkpoint
 
-    /// Whether this observer has noted what was committed in the quorum that it followed before.
+    /// Whether this observer has a commit checkpoint, which every leader that it follows must match.
     ///
-    /// The leader that it follows has all of that, then. Without a note the metadata may be older than what this
-    /// node went by when it last ran: they may have been restored from a backup, and an operator have had it accept
-    /// them. So it is with a new node, too.
+    /// Without one, the node is new, or an operator made it accept another quorum. The metadata may then be from a
+    /// backup, and older than the state that this node last acted on.
     package var knowsItsQuorum: Bool { !commit.isNew }
 
-    /// Writes no first note before `noteQuorum`; call it before the start.
+    /// Defers the first checkpoint until `allowCommitCheckpoint`; call it before `start`.
     ///
-    /// A note says that this node has drawn its conclusions from the metadata being new to it.
+    /// A checkpoint implies that this node has finished reconciling its logs with metadata that is new to it.
     package func keepNoteBack() { commit.isKeptBack = true }
 
     package func noteQuorum() {
@@ -128,15 +127,15 @@ extension QuorumNode {
         writeCommit()
     }
 
-    /// Remembers what was committed before the last stop, if that is not known better.
+    /// Restores the commit checkpoint from disk, unless a commit is already known.
     func recallCommit(_ snapshot: SnapshotID?) {
         guard !options.isController, commit.known == nil else { return }
         do throws(FileError) {
             commit.recall(try ObservedCommit.read(from: options.directoryPath, fileSystem))
         } catch {
-            // The snapshot, if there is one, still tells something.
+            // The snapshot, if any, still gives a lower bound.
             logger.warning(
-                "what this broker knew to be committed can't be read",
+                "failed to read this broker's metadata commit checkpoint",
                 metadata: ["error": "\(error)"])
         }
         if let snapshot { noteCommit(ObservedCommit(snapshot)) }
@@ -144,19 +143,20 @@ extension QuorumNode {
 
     func noteCommit(_ new: ObservedCommit) {
         guard !options.isController, commit.raise(to: new) else { return }
-        // The first note is written at once, the later ones every few seconds.
+        // The first checkpoint is written immediately, later ones every few seconds.
         if commit.isNew { writeCommit() }
     }
 
-    /// Writes down what is committed, on another thread, if that has changed.
+    /// Writes the commit checkpoint on another thread, if it has changed.
     func writeCommit() {
         guard let next = commit.beginWriting() else { return }
         threads.writer.submit { [self] _ in
             do throws(FileError) {
                 try next.write(to: options.directoryPath, fileSystem)
             } catch {
-                // The next note is written all the same.
-                logger.warning("what is committed was not noted", metadata: ["error": "\(error)"])
+                // The next checkpoint is still attempted.
+                logger.warning(
+                    "failed to write the commit checkpoint", metadata: ["error": "\(error)"])
             }
             eventLoop.execute { self.handle(.commitWritten) }
         }

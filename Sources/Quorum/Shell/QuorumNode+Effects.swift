@@ -4,23 +4,23 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// What the state machine decides, and how it is done.
+/// Performing the state machine's effects.
 extension QuorumNode {
-    /// Tells the state machine what happened, and does what it decides.
+    /// Steps the state machine and performs its effects.
     ///
-    /// - Parameter fetched: the bytes of the answer that `input` is about.
+    /// - Parameter fetched: the payload of the response in `input`.
     func step(_ input: RaftInput, fetched: ByteBuffer? = nil) {
         guard let running else { return }
         perform(running.raft.step(input, now: now), fetched: fetched, in: running)
     }
 
-    /// Performs effects in order; what they lead to waits until they are done.
+    /// Performs effects in order; effects of reentrant steps are queued behind them.
     func perform(_ new: [RaftEffect], fetched: ByteBuffer?, in running: Participation) {
         for effect in new { running.effects.append((effect, fetched)) }
         guard !running.isPerforming else { return }
         running.isPerforming = true
         var next = 0
-        // What a state machine wanted that was dropped meanwhile is of no meaning.
+        // Stop if the state machine was discarded in the meantime.
         while next < running.effects.count, isRunning(running) {
             let (effect, fetched) = running.effects[next]
             next += 1
@@ -42,7 +42,7 @@ extension QuorumNode {
         switch effect {
         case .persistElectionState(let state, let write):
             guard options.isController else {
-                // A replica without a vote has nothing to remember: the others tell it the epoch again.
+                // An observer persists no election state: it relearns the epoch from its peers.
                 return step(.electionStatePersisted(write: write))
             }
             running.unwrittenElection = (state, write)
@@ -108,14 +108,15 @@ extension QuorumNode {
         case .recovered:
             recovered(running)
         case .halt(let reason):
-            contradicted("this node can't go on: \(reason)")
+            contradicted("this node has halted: \(reason)")
         }
     }
 
-    /// Removes the records from `offset` on, which the leader does not have.
+    /// Truncates the records from `offset` on, which diverge from the leader's log.
     private func truncateLog(
         to offset: Offset, in running: Participation
     ) throws(LogError) {
+        // R10: never truncate committed records, including those committed before the last start.
         if let objection = committedRecords(of: running).objection(toTruncationAt: offset) {
             return contradicted(objection)
         }
@@ -144,7 +145,6 @@ extension QuorumNode {
         tellOwnAddress()
     }
 
-    /// Another voter set is in force.
     func votersChanged(_ set: VoterSet?) {
         let voters = set?.voters ?? []
         addresses.adopt(voters)

@@ -3,12 +3,11 @@ internal import Logging
 internal import NIOCore
 internal import Raft
 
-/// How what happens reaches the state machine.
+/// Event dispatch.
 extension QuorumNode {
-    /// Sees everything that happens to this node, in the order in which it counts.
+    /// Traces every event of this node, in processing order.
     ///
-    /// Two calls come here without `handle`, since they answer their caller at once: to propose records,
-    /// and to change the voters.
+    /// Proposals and voter changes bypass `handle`, because they return a result synchronously.
     func admit(_ event: QuorumEvent) {
         eventLoop.preconditionInEventLoop()
         logger.trace("quorum event", metadata: ["event": "\(event)"])
@@ -51,17 +50,15 @@ extension QuorumNode {
         case .transferLeadership(let successor, let token):
             step(.transfer(to: successor, token))
         case .resign: step(.resign)
-        // Only when events are replayed, and nobody waits for the answer.
+        // Reached only when events are replayed, so no caller waits for the result.
         case .propose(let records, let epoch): _ = try? append(records, epoch: epoch)
         case .changeVoters(let change): _ = try? append(change)
         }
     }
 
-    // MARK: Reports of the disk
+    // MARK: Disk completions
 
-    /// Has a report of something that was begun for a participation handled on the event loop.
-    ///
-    /// For the other threads.
+    /// Passes a disk completion from a worker thread to the event loop.
     func report(_ report: DiskReport, for number: Int) {
         eventLoop.execute { self.handle(.disk(report, participation: number)) }
     }
@@ -94,7 +91,7 @@ extension QuorumNode {
         }
     }
 
-    /// The participation that a report is for, unless it was over before the present one began.
+    /// Returns the participation with this number, unless a newer one has started.
     private func participation(_ number: Int) -> Participation? {
         let last: Participation?
         switch phase {

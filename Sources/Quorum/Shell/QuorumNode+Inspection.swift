@@ -5,7 +5,7 @@ internal import Raft
 internal import Records
 internal import Storage
 
-/// What a node tells of itself and, as leader, of the others.
+/// Status reporting and log inspection.
 extension QuorumNode {
     /// The file beside the metadata log that keeps a controller's epoch and vote.
     package static var stateFileName: String { QuorumStateFile.name }
@@ -24,7 +24,7 @@ extension QuorumNode {
             })
     }
 
-    /// What an operator should know about this controller's part in the quorum, each with the next step.
+    /// This controller's quorum problems, each with the operator's next step.
     package var problems: [HealthFinding] {
         eventLoop.preconditionInEventLoop()
         if case .corrupt(let corrupt) = phase { return [HealthFinding(corrupt.problem)] }
@@ -102,7 +102,7 @@ extension QuorumNode {
         return running.snapshots.newestBytes
     }
 
-    /// Says why nobody is elected, when that has lasted; called every second.
+    /// Logs why no leader can be elected, once that has persisted; called every second.
     func explainStandstill() {
         guard options.isController else { return }
         let now = now
@@ -115,10 +115,9 @@ extension QuorumNode {
         logger.error("no controller can be elected: \(reason)")
     }
 
-    /// Committed records of the log, from `offset` or the log's start on; about `maxRecords`, or
-    /// fewer where they are large.
+    /// Reads about `maxRecords` committed records from `offset` or the log start; fewer if they are large.
     ///
-    /// - Throws: `QuorumError.refused` when the offset is not, or no longer, in the log.
+    /// - Throws: `QuorumError.refused` if the offset is out of range.
     package func readLog(
         from offset: Offset?, maxRecords: Int
     ) throws(QuorumError) -> QuorumLogPage {
@@ -146,7 +145,7 @@ extension QuorumNode {
             }
             do throws(QuorumRecordError) {
                 for batch in try QuorumBatches.wholeBatches(in: bytes) {
-                    // Whole batches, so that the next page begins between two.
+                    // Read whole batches, so that the next page starts at a batch boundary.
                     page.entries += try MetadataLogEntry.all(in: batch.bytes, of: batch.header)
                         .filter { $0.offset >= first }
                     page.nextOffset = batch.header.nextOffset
@@ -160,14 +159,14 @@ extension QuorumNode {
         return page
     }
 
-    /// About so many bytes are read at a time.
+    /// The approximate size limit of a page.
     private static let pageBytes = 1 << 20
 }
 
-/// Some committed records of the metadata log.
+/// A page of committed metadata records.
 package struct QuorumLogPage: Sendable {
     package var entries: [MetadataLogEntry]
-    /// Where to go on; equal to `highWatermark` at the end.
+    /// The start of the next page; equal to `highWatermark` after the last one.
     package var nextOffset: Offset
     package var highWatermark: Offset
     package var logStartOffset: Offset

@@ -4,25 +4,25 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// Leaving the quorum, for a moment or for good, and coming back.
+/// Leaving the quorum, temporarily or permanently, and rejoining it.
 extension QuorumNode {
-    /// How long the replica stays away before it opens its log again.
+    /// The delay before the log is reopened.
     private static let retryDelay = TimeAmount.seconds(1)
-    /// How long it waits once more when something that was begun on the disk has not ended yet.
+    /// The additional delay while a disk operation is still in progress.
     private static let reopenPause = TimeAmount.milliseconds(100)
 
-    /// The log could not be written or read: what the state machine believes of it is not true any more.
+    /// Handles a failed read or write, after which the state machine no longer matches the log.
     ///
-    /// The state machine is dropped, and another one made from what is on disk, now and again until that
-    /// works. A voter does so only when it is certain that nothing was lost.
+    /// The state machine is discarded and rebuilt from disk, with retries. A voter does so only if it is certain that
+    /// nothing was lost.
     ///
-    /// - Parameter origin: the participation in which this was begun.
+    /// - Parameter origin: the participation that started the operation.
     func storageFailed(_ error: LogError, in origin: Participation) {
         let verdict = MetadataLogVerdict(error, storageFacts)
         switch phase {
         case .running(let running) where running === origin:
             logger.error(
-                "the metadata log can't be used; this node leaves the quorum until it can",
+                "metadata log I/O failed; leaving the quorum until the log is usable",
                 metadata: ["error": "\(error)"])
             switch verdict {
             case .comeBack:
@@ -33,7 +33,7 @@ extension QuorumNode {
             case .giveUp(let reason): giveUp(reason)
             }
         case .running, .away, .corrupt:
-            // That state machine is gone, but the next one would rely on the same disk.
+            // That state machine is gone, but the next one would use the same disk.
             if case .giveUp(let reason) = verdict { giveUp(reason) }
         case .created, .stopping, .ended: break
         }
@@ -47,9 +47,9 @@ extension QuorumNode {
 
     var damagedLog: QuorumError { .damagedLog(path: metadataFolder, at: deliveredOffset) }
 
-    /// Everything below is known to be committed, from now or from before the last start.
+    /// Returns the highest known high watermark, including the one from before the last start.
     func committedOffset(of participation: Participation) -> Offset {
-        // Not the directory's own note, which is locked while it is written.
+        // Avoid the directory's checkpoint, which is locked while it is written.
         max(deliveredOffset, participation.log.committedOffset)
     }
 
@@ -60,21 +60,21 @@ extension QuorumNode {
             isController: options.isController && participation.raft.lostEnd == nil)
     }
 
-    /// A leader's log contradicts what this replica knows to be committed.
+    /// Handles a leader whose log contradicts records known to be committed.
     func contradicted(_ finding: String) {
         options.isController ? giveUp(.diverged(finding)) : refuseLeader(finding)
     }
 
-    /// Leaves the quorum for a moment.
+    /// Leaves the quorum temporarily.
     ///
-    /// - Parameter election: what an observer goes back to; `nil` to look for a leader as after a start.
+    /// - Parameter election: the state that an observer resumes with; `nil` to rediscover the leader.
     func leave(_ running: Participation, backTo election: ElectionState?) {
         end(running, .away(QuorumPhase.Absence(previous: running, election: election)))
         if election == nil { listener?.leaderChanged(nil, epoch: lastKnown.epoch) }
         reopen(after: Self.retryDelay)
     }
 
-    /// Leaves the quorum for good: nothing that happens can make this replica safe again.
+    /// Leaves the quorum permanently, after an unrecoverable error.
     func giveUp(_ error: QuorumError) {
         switch phase {
         case .running(let running):
@@ -89,19 +89,19 @@ extension QuorumNode {
         onFailure?(error)
     }
 
-    /// Ends a participation whose log can't be relied on.
+    /// Ends a participation whose log is unusable.
     func end(_ running: Participation, _ next: QuorumPhase) {
         lastKnown = LastKnown(running.raft)
         phase = next
         sayGoodbye(running)
         finish(
             running, requests: .unavailable,
-            callers: .unknownOutcome("this controller can't use its disk at present; ask again"))
+            callers: .unknownOutcome("this controller's disk is currently unusable; try again"))
         closeSnapshots(running)
         try? running.log.close(clean: false)
     }
 
-    /// Tells everybody who waits for something of a participation that it is over.
+    /// Fails all pending requests and callers of a participation.
     func finish(
         _ last: Participation, requests refusal: PendingRequest.Refusal, callers error: QuorumError
     ) {
@@ -116,14 +116,14 @@ extension QuorumNode {
         failCallers(error, of: last)
     }
 
-    /// Lets the others know that they need another leader, if it was this one.
+    /// Sends EndQuorumEpoch if this node was the leader.
     private func sayGoodbye(_ last: Participation) {
         guard case .leader = last.raft.role else { return }
         for effect in last.raft.step(.resign, now: now) {
             switch effect {
             case .send(let request, let peer, let id): send(request, to: peer, id: id, in: last)
             case .answer(let token, let response): answer(token, response, in: last)
-            // Everything else would need the disk, or is void with this participation.
+            // All other effects need the disk, or end with this participation.
             case .persistElectionState, .answerFetch, .refuse, .appendLeaderChange,
                 .appendProposed, .appendFetched, .appendVoters, .truncateLog, .resetLog,
                 .advanceLogStart, .loadSnapshot, .appendSnapshotChunk, .discardSnapshotDownload,
@@ -135,7 +135,7 @@ extension QuorumNode {
         }
     }
 
-    // MARK: Coming back
+    // MARK: Rejoining
 
     private func reopen(after delay: TimeAmount) {
         eventLoop.scheduleTask(in: delay) { [weak self] in self?.handle(.timer(.reopen)) }
@@ -143,7 +143,7 @@ extension QuorumNode {
 
     func reopen() {
         guard case .away(let absence) = phase else { return }
-        // What was begun before must not end after what is read now.
+        // Earlier disk operations must complete before the log is read again.
         guard !absence.previous.isUsingDisk else { return reopen(after: Self.reopenPause) }
         if let failure = directory?.health.failure { return giveUp(.storage(failure)) }
         do throws(QuorumError) {

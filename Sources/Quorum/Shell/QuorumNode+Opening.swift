@@ -3,9 +3,9 @@ internal import Logging
 internal import Raft
 internal import Storage
 
-/// Making a replica of what is on disk.
+/// Building a replica from the state on disk.
 extension QuorumNode {
-    /// How large a segment gets: small enough for a snapshot to let most of them go.
+    /// The segment size range; small enough that a snapshot frees most segments.
     private static let segmentBytes = (64 << 10)...(64 << 20)
 
     /// The folder of the log and its snapshots.
@@ -24,9 +24,9 @@ extension QuorumNode {
         return config
     }
 
-    /// Opens the log, and begins to take part with what it holds.
+    /// Opens the log and joins the quorum.
     ///
-    /// - Parameter election: what an observer knew when it left the quorum for a moment.
+    /// - Parameter election: an observer's state from before it temporarily left the quorum.
     func open(backTo election: ElectionState?) throws(QuorumError) {
         let config = raftConfig
         if let problem = config.problem { throw .invalidOptions(problem) }
@@ -43,8 +43,8 @@ extension QuorumNode {
         if options.isController, let stored, stored != .initial, stored != .unknown,
             !found.hasSnapshot, found.state.endOffset == 0
         {
-            // A new directory has its first snapshot. Here somebody took the folder away: with an empty
-            // log this replica would vote for a candidate that lacks what it has acknowledged.
+            // A new directory has a bootstrap snapshot, so the folder was deleted. R11: with an empty log, this replica
+            // would vote for a candidate that lacks records that it acknowledged.
             throw .missingSnapshot(folder: metadataFolder, logStart: 0)
         }
         bootstrapRecords = found.bootstrapRecords
@@ -57,11 +57,11 @@ extension QuorumNode {
             generator: SeededGenerator(seed: .random(in: .min ... .max)), now: now)
         if raft.lostEnd != nil {
             logger.error(
-                "this controller has lost metadata that it had acknowledged; it fetches it again",
+                "this controller has lost metadata that it had acknowledged; refetching it",
                 metadata: ["from": "\(raft.log.endOffset)"])
         } else if options.isController, !raft.isVoter {
             logger.notice(
-                "this controller is no voter; it observes until `millrace quorum add-voter`",
+                "this controller is not a voter; it observes until `millrace quorum add-voter`",
                 metadata: ["replica": "\(local)"])
         }
         recognition.beginSearch(now: now)
@@ -75,7 +75,7 @@ extension QuorumNode {
         votersChanged(found.voters.current)
     }
 
-    /// How this replica voted, as last written, and certainly on disk.
+    /// Loads the election state, and makes sure that it is durable.
     func storedElection() throws(QuorumError) -> ElectionState {
         let stored: ElectionState
         switch try stateFile.read(clusterID: options.clusterID) {
@@ -83,7 +83,7 @@ extension QuorumNode {
             stored = .unknown
         case .damaged(let reason):
             logger.error(
-                "this controller can't know how it voted; it votes again once it has followed a leader",
+                "the quorum state is corrupt; this controller votes again once it has followed a leader",
                 metadata: ["path": "\(stateFile.path)", "reason": "\(reason)"])
             do throws(FileError) {
                 try stateFile.setAside()
@@ -94,7 +94,7 @@ extension QuorumNode {
         case .state(let state):
             stored = state
         }
-        // A process that died may have replaced the file without the disk knowing yet.
+        // R2: a crashed process may have replaced the file without syncing it.
         do throws(LogError) {
             try stateFile.write(stored, clusterID: options.clusterID)
         } catch {
@@ -103,16 +103,16 @@ extension QuorumNode {
         return stored
     }
 
-    // MARK: What was acknowledged
+    // MARK: The acknowledged end
 
-    /// Where the log of this controller ended when others were last told that it is durable.
+    /// Returns the log end that this controller last acknowledged as durable.
     func lastAcknowledgedEnd() -> EpochEnd? {
         guard options.isController else { return nil }
         do throws(FileError) {
             return try AcknowledgedEnd.read(from: options.directoryPath, fileSystem)
         } catch {
             logger.warning(
-                "the note of what this controller acknowledged can't be read",
+                "failed to read the checkpoint of acknowledged metadata",
                 metadata: ["error": "\(error)"])
             return nil
         }
@@ -137,7 +137,7 @@ extension QuorumNode {
         }
     }
 
-    /// Begins to note what is acknowledged of the log that was found.
+    /// Opens the checkpoint of the acknowledged end, and resets it to the log end unless records were lost.
     private func beginAcknowledging(_ raft: RaftNode) -> AcknowledgedEnd? {
         guard options.isController else { return nil }
         do throws(FileError) {
@@ -149,12 +149,12 @@ extension QuorumNode {
             return note
         } catch {
             logger.warning(
-                "what this controller acknowledges can't be noted", metadata: ["error": "\(error)"])
+                "failed to checkpoint acknowledged metadata", metadata: ["error": "\(error)"])
             return nil
         }
     }
 
-    /// What was lost is there again, so that the old note counts no more.
+    /// Resets the acknowledged end once the lost records have been refetched.
     func recovered(_ running: Participation) {
         logger.notice("this controller has all committed metadata, and votes")
         let log = running.raft.log
@@ -165,7 +165,7 @@ extension QuorumNode {
                 try acknowledged.restart(at: end)
             } catch {
                 logger.warning(
-                    "what this controller acknowledges can't be noted",
+                    "failed to checkpoint acknowledged metadata",
                     metadata: ["error": "\(error)"])
             }
         }

@@ -5,14 +5,14 @@ internal import NIOCore
 internal import Raft
 internal import Records
 
-/// What this replica asks of others.
+/// Outbound requests and their responses.
 extension QuorumNode {
-    /// A snapshot that claims to be larger is refused.
+    /// Larger snapshots are rejected.
     private static let maxSnapshotBytes: Int64 = 16 << 30
-    /// The least that a fetch asks for, however slow the way.
+    /// The lower bound of the fetch size, however slow the network.
     private static let minFetchBytes = 64 << 10
 
-    /// Where a replica listens, as far as this node knows.
+    /// Returns a replica's last known address.
     package func address(of id: NodeID) -> Endpoint? {
         addresses.address(of: id, in: running?.raft.voterSet)
     }
@@ -21,7 +21,7 @@ extension QuorumNode {
     func send(
         _ request: RaftRequest, to peer: NodeID, id: RequestID, in participation: Participation
     ) {
-        // Only a leader is followed that has what is known to be committed.
+        // Before following a leader, verify that it has the records known to be committed.
         if peer == participation.raft.leader, !isRecognised(peer),
             let commit = commit.known
         {
@@ -57,10 +57,10 @@ extension QuorumNode {
         ) { [weak self] result in self?.handle(.answer(result, to: question)) }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func take(_ result: Result<PeerResponse, Failure>, to question: PeerQuestion) {
-        // The next participation gives its requests the same ids.
+        // Request ids restart with each participation.
         guard let running, running.number == question.participation else { return }
         switch question.purpose {
         case .raft(let request):
@@ -72,11 +72,11 @@ extension QuorumNode {
         case .recognition(let commit, let epoch, let request):
             compared(commit, with: result, question, epoch: epoch, before: request, in: running)
         case .updateVoter:
-            // It is told again until the voter set says what it should.
+            // The update is resent until the voter set has the new address.
             running.isTellingAddress = false
             if case .failure(let error) = result {
                 logger.debug(
-                    "the leader did not take this voter's address", metadata: ["error": "\(error)"])
+                    "failed to update this voter's address", metadata: ["error": "\(error)"])
             }
         }
     }
@@ -101,12 +101,12 @@ extension QuorumNode {
         step(.response(answer, to: question.id), fetched: response.bytes)
     }
 
-    /// The answer as the state machine understands it, if its bytes are what they should be.
+    /// Validates a response's payload, and converts the response for the state machine.
     private func readAnswer(
         _ response: PeerResponse, _ question: PeerQuestion
     ) throws(Failure) -> RaftResponse {
         guard case .raft(let answer) = response.content else {
-            throw Failure(.invalidRequest, "this is the answer to another request")
+            throw Failure(.invalidRequest, "the response does not match the request")
         }
         switch answer {
         case .vote, .beginQuorumEpoch, .endQuorumEpoch: return answer
@@ -119,7 +119,7 @@ extension QuorumNode {
                     try QuorumBatches.spans(of: response.bytes), highWatermark: highWatermark,
                     logStartOffset: logStartOffset)
             } catch {
-                throw Failure(.corruptMessage, "the leader's batches are damaged: \(error.reason)")
+                throw Failure(.corruptMessage, "the leader's batches are corrupt: \(error.reason)")
             }
             return .fetch(fetch)
         case .fetchSnapshot(let fetch):
@@ -128,7 +128,8 @@ extension QuorumNode {
                 count == response.bytes.readableBytes
             else {
                 throw Failure(
-                    .messageTooLarge, "the leader's snapshot is larger than can be: \(size) bytes")
+                    .messageTooLarge,
+                    "the leader's snapshot or chunk has an invalid size: \(size) bytes")
             }
             return answer
         }
@@ -145,15 +146,15 @@ extension QuorumNode {
         if error.code == .inconsistentClusterID, !options.isController,
             address(of: question.respondent).map(options.bootstrapServers.contains) ?? false
         {
-            // That controller will not change its mind. Another controller goes on asking, since its other
-            // peers may belong to its cluster.
+            // The mismatch is permanent, so a broker fails. A controller keeps trying, since its other peers may belong
+            // to its cluster.
             return giveUp(.otherCluster(error.message))
         }
         switch request {
         case .vote: addresses.missed(question.peer)
         case .fetch, .fetchSnapshot:
             guard error.status == .deadlineExceeded else { break }
-            // The answer was too large for the time there is, or the way too slow.
+            // The response may have been too large to arrive within the timeout.
             fetchBytes = max(fetchBytes / 2, min(Self.minFetchBytes, options.maxFetchBytes))
         case .beginQuorumEpoch, .endQuorumEpoch: break
         }
@@ -161,7 +162,7 @@ extension QuorumNode {
         step(.requestFailed(question.id))
     }
 
-    /// Nothing was asked.
+    /// Handles a request that could not be sent.
     func failed(_ question: PeerQuestion) {
         guard let running, running.number == question.participation else { return }
         switch question.purpose {
@@ -170,7 +171,7 @@ extension QuorumNode {
         }
     }
 
-    /// Notes where the leader of an epoch says that it listens.
+    /// Records a leader's address, unless its epoch is stale.
     func learn(_ endpoint: Endpoint, of leader: NodeID, epoch: LeaderEpoch) {
         if epoch >= self.epoch { addresses.learn(endpoint, of: leader) }
     }

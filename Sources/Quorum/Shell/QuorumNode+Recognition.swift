@@ -4,9 +4,9 @@ internal import NIOCore
 internal import Raft
 internal import Records
 
-/// Whether an observer follows a leader; `LeaderRecognition` says why it may not.
+/// An observer's verification of leaders; see `LeaderVerification`.
 extension QuorumNode {
-    /// The leader that is followed; `nil` while this node has not recognised it.
+    /// The current leader; `nil` until this node has verified it.
     package var leader: NodeID? {
         switch phase {
         case .running(let running):
@@ -21,7 +21,7 @@ extension QuorumNode {
             || recognition.hasRecognised(leader, in: epoch)
     }
 
-    /// Asks a leader for the last batch that is known to be committed, before `request` is sent to it.
+    /// Fetches the last known committed batch from a leader, before `request` is sent to it.
     func recognise(
         _ leader: NodeID, _ commit: ObservedCommit, before request: RaftRequest, id: RequestID,
         in running: Participation
@@ -46,7 +46,7 @@ extension QuorumNode {
         in running: Participation
     ) {
         let leader = question.peer
-        // It may be followed no more, or in another epoch.
+        // The leader or epoch may have changed in the meantime.
         guard running.raft.leader == leader, self.epoch == epoch,
             case .success(let response) = result,
             case .raft(.fetch(let answer)) = response.content,
@@ -64,7 +64,7 @@ extension QuorumNode {
         }
     }
 
-    /// A controller answers that it leads, in an epoch before the one that this observer is in.
+    /// Handles a response from a leader of an older epoch than this observer's.
     func noteOlderLeader(_ answer: FetchResponse, in running: Participation) {
         guard !options.isController, answer.outcome == .unknownEpoch, let other = answer.leader,
             running.raft.leader == nil
@@ -78,7 +78,7 @@ extension QuorumNode {
         }
     }
 
-    /// The leader's log is not the one that this observer has followed, or lacks some of it.
+    /// Rejects a leader whose log differs from the one that this observer has followed, or lacks part of it.
     func refuseLeader(_ finding: String) {
         guard let running else { return }
         switch recognition.refuseLeader(now: now, fetchTimeout: options.fetchTimeout) {

@@ -5,7 +5,7 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// A controller whose metadata log or snapshot is corrupt, while it waits for a leader to refetch from.
+/// The state of a controller with a corrupt log or snapshot, while it waits for a leader to refetch from.
 struct CorruptLog {
     let error: QuorumError
     /// The participation in which the corruption was found; `nil` if it was found at the start.
@@ -14,14 +14,14 @@ struct CorruptLog {
     let since: MonotonicTime
     /// When this controller stopped fetching.
     var leftAt: MonotonicTime
-    /// Whether anything shows that the cluster has another controller.
+    /// Whether there is evidence of another controller in the cluster.
     var hasPeers: Bool
     /// The controller that was last named as the leader.
     var leader: NodeID?
 
     var problem: String {
         "it does not vote until the other controllers have a leader (`millrace quorum status` shows which "
-            + "of them to start), because \(error); if the others are no majority of intact controllers, see "
+            + "of them to start), because \(error); if the intact controllers are not a majority, see "
             + "\"Majority of controller disks lost\" in Deploy/disaster-recovery.md"
     }
 }
@@ -55,7 +55,7 @@ extension QuorumNode {
     /// How long to wait for a leader before the log is opened again: the fault may have been in the read.
     private static let reopenInterval = Duration.seconds(10)
 
-    /// Takes no part in the quorum until the log can be refetched.
+    /// Leaves the quorum until the log can be refetched.
     func awaitRefetch(after error: QuorumError) {
         let hasPeers =
             options.bootstrapServers.count > 1 || voters.contains { $0.id != options.local }
@@ -81,9 +81,9 @@ extension QuorumNode {
         listener?.leaderChanged(nil, epoch: lastKnown.epoch)
     }
 
-    /// Steps down after a replica has asked this leader for data that is corrupt here.
+    /// Steps down after a replica has requested data that is corrupt on this leader.
     ///
-    /// A leader that the quorum needs stays. It has the state in memory, so its next snapshot is sound.
+    /// A leader that the quorum needs stays. It has the state in memory, so its next snapshot is valid.
     func servedCorruptData(_ error: QuorumError, in running: Participation) {
         guard isRunning(running) else { return }
         if running.raft.isDispensable(now: now) { return awaitRefetch(after: error) }
@@ -108,7 +108,7 @@ extension QuorumNode {
         if let leader = corrupt.leader { probe(leader) }
     }
 
-    /// Asks a controller who leads.
+    /// Asks a controller for the current leader.
     private func probe(_ peer: NodeID) {
         guard peer != options.local, let address = address(of: peer) else { return }
         // No leader has epoch 0. So a leader responds with `fencedEpoch`, and does not count the fetch.
@@ -124,7 +124,7 @@ extension QuorumNode {
         }
     }
 
-    /// Takes a request that arrives while the log is corrupt as a sign of another controller.
+    /// Treats a request that arrives while the log is corrupt as evidence of another controller.
     func noteWhileCorrupt(_ request: PeerRequest) {
         guard case .corrupt(var corrupt) = phase, case .raft(let content) = request.content else {
             return
@@ -149,9 +149,9 @@ extension QuorumNode {
             if let endpoint = response.leaderEndpoint { addresses.learn(endpoint, of: leader) }
         }
         phase = .corrupt(corrupt)
-        // Only the leader's own response counts: followers go on naming a leader that has died.
+        // R27: only the leader's own response counts, because followers keep naming a dead leader.
         guard answer.outcome == .fencedEpoch, corrupt.previous?.isUsingDisk != true else { return }
-        // R13: only a leader that is still in office now has a majority without this controller's earlier fetches.
+        // R13: a leader that has not resigned by now has a majority without this controller's earlier fetches.
         guard now - corrupt.leftAt > options.fetchTimeout * 2 else { return }
         do throws(QuorumError) {
             let epoch = max(

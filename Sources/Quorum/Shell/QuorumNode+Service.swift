@@ -4,13 +4,13 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// What others ask of this replica; only controllers are asked.
+/// Inbound requests, which only controllers receive.
 extension QuorumNode {
-    /// Takes a request of another replica, from any thread.
+    /// Accepts a request from another replica, on any thread.
     ///
     /// - Parameters:
-    ///   - clusterID: that of the sender.
-    ///   - answer: called once, from any thread.
+    ///   - clusterID: the sender's cluster id.
+    ///   - completion: called once, on any thread.
     package func receive(
         _ request: PeerRequest, clusterID: String,
         answer: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
@@ -68,7 +68,7 @@ extension QuorumNode {
         }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func answer(
         _ token: RequestToken, _ response: RaftResponse, in participation: Participation
@@ -90,7 +90,7 @@ extension QuorumNode {
                 bytes = try running.log.read(
                     from: answer.from, below: answer.below,
                     maxBytes: min(max(pending.maxBytes, 1), options.maxFetchBytes))
-                // The replica would refuse corrupt batches for ever, and this leader would never learn why.
+                // Otherwise the replica would reject the corrupt batches forever, unnoticed by this leader.
                 if (try? QuorumBatches.wholeBatches(in: bytes)) == nil {
                     bytes = ByteBuffer()
                     throw .damaged(at: answer.from)
@@ -99,7 +99,7 @@ extension QuorumNode {
                 isCorrupt = error.isDamage
                 logger.error("the metadata log can't be read", metadata: ["error": "\(error)"])
                 outcome = .unavailable
-                // A leader that the quorum needs stays in office, and the replica has to get past the corruption.
+                // A leader that the quorum needs does not resign, so the replica must skip the corruption by snapshot.
                 if isCorrupt, let snapshot = running.raft.snapshot, snapshot.endOffset > answer.from
                 {
                     outcome = .snapshot(snapshot)
@@ -113,7 +113,7 @@ extension QuorumNode {
         }
     }
 
-    /// Sends an answer, with the address of the leader that it names.
+    /// Sends a response, with the address of the leader that it names.
     func respond(
         to pending: PendingRequest, _ response: RaftResponse, bytes: ByteBuffer = ByteBuffer(),
         in participation: Participation

@@ -4,13 +4,13 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// Fetching the leader's snapshots, and handing them to others.
+/// Fetching and serving snapshots.
 extension QuorumNode {
     private static let maxServedFiles = 2
 
     // MARK: Fetching
 
-    /// Adds a piece to the snapshot that is being fetched; after the last one it is verified.
+    /// Appends a chunk to the partial snapshot, and starts verification after the last one.
     func appendSnapshot(
         _ bytes: ByteBuffer, of id: SnapshotID, at position: Int64, isLast: Bool,
         in running: Participation
@@ -29,12 +29,12 @@ extension QuorumNode {
                 "a fetched metadata snapshot can't be written",
                 metadata: ["snapshot": "\(id)", "error": "\(error)"])
             discardDownload(running)
-            // The effect that has led here is still being performed.
+            // Reentrant step: the current effect is still being performed.
             step(.snapshotFailed(id))
         }
     }
 
-    /// The file to which the piece at `position` belongs.
+    /// Returns the partial file for the chunk at `position`.
     private func partialSnapshot(
         _ id: SnapshotID, from position: Int64, in running: Participation
     ) throws(FileError) -> PartialSnapshot {
@@ -66,7 +66,7 @@ extension QuorumNode {
         }
     }
 
-    /// Reads all of a fetched snapshot, makes it durable and gives it its name.
+    /// Syncs and verifies a fetched snapshot, and only then renames it to its final name (R21).
     private func verify(_ partial: PartialSnapshot, in running: Participation) {
         let id = partial.id
         running.snapshots.download = .verifying(
@@ -96,8 +96,7 @@ extension QuorumNode {
             return
         }
         origin.snapshots.download = .none
-        // One that is whole has its name now, and stays until the log starts above it: the next start may
-        // use it as any other.
+        // A verified snapshot stays on disk until the log start passes it, even if unwanted; the next start may use it.
         guard isWanted, isRunning(origin) else { return }
         do {
             let voters = try result.get()
@@ -108,13 +107,13 @@ extension QuorumNode {
             step(.snapshotInstalled(id, voters: voters))
         } catch {
             logger.error(
-                "a fetched metadata snapshot is damaged; it is fetched again",
+                "a fetched metadata snapshot is corrupt; refetching it",
                 metadata: ["snapshot": "\(id)", "error": "\(error)"])
             step(.snapshotFailed(id))
         }
     }
 
-    /// Replaces the log by a snapshot that is on disk.
+    /// Replaces the log with a snapshot that is on disk.
     func resetLog(to id: SnapshotID, in running: Participation) throws(LogError) {
         if let objection = committedRecords(of: running).objection(toReplacementBy: id) {
             return contradicted(objection)
@@ -161,7 +160,7 @@ extension QuorumNode {
         respond(to: pending, .fetchSnapshot(response), bytes: bytes, in: running)
     }
 
-    /// Reads a snapshot that a replica begins to fetch: that replica would refuse a corrupt one for ever.
+    /// Verifies a snapshot that a replica starts to fetch, because the replica would reject a corrupt one forever.
     private func checkServed(_ id: SnapshotID, in running: Participation) {
         guard running.diskWork.insert(.snapshotCheck).inserted else { return }
         let number = running.number
@@ -190,7 +189,7 @@ extension QuorumNode {
         return served
     }
 
-    /// Lets go of the files of a participation that is over.
+    /// Releases the snapshot files of an ended participation.
     func closeSnapshots(_ last: Participation) {
         discardDownload(last)
         last.snapshots.served = []

@@ -4,14 +4,14 @@ internal import NIOCore
 internal import Raft
 internal import Storage
 
-/// Taking snapshots, and removing what they stand for.
+/// Taking snapshots, and deleting the log prefix that they cover.
 extension QuorumNode {
-    /// How long after a snapshot that failed the next is tried.
+    /// The backoff after a failed snapshot.
     private static let retryInterval = Duration.seconds(5)
 
     func path(of id: SnapshotID) -> String { "\(metadataFolder)/\(SnapshotFile.name(of: id))" }
 
-    /// Takes a snapshot when enough of the log, or enough time, has passed since the last.
+    /// Takes a snapshot if enough bytes or time have accumulated since the last one.
     func considerSnapshot() {
         guard let running, !running.deliveries.isLoading, !running.diskWork.contains(.snapshot),
             deliveredOffset > running.snapshots.newest?.endOffset ?? 0
@@ -23,10 +23,11 @@ extension QuorumNode {
             && now - running.snapshots.lastTime >= options.snapshotInterval
         guard isLarge || isDue, let source = listener?.snapshot(),
             source.endOffset > running.snapshots.newest?.endOffset ?? 0,
-            // An observer that lost its log may have handed out more than it has again.
+            // An observer that lost its log may have delivered more than it has refetched.
             source.endOffset >= running.raft.log.startOffset,
             source.endOffset <= running.raft.log.endOffset
         else { return }
+        // R20: a snapshot contains only delivered records, which are committed.
         invariant(
             source.endOffset <= deliveredOffset,
             "a snapshot at \(source.endOffset) of a log handed out to \(deliveredOffset)")
@@ -41,7 +42,7 @@ extension QuorumNode {
         running.snapshots.bytesSinceLast = 0
         let number = running.number
         let begun = now
-        // The log's start may only move where its records are durable; an observer's are not yet.
+        // The log start may advance only over durable records, and an observer has not flushed its log yet.
         let ticket = options.isController ? nil : running.log.prepareFlush()
         threads.snapshots.submit { [self, metadataFolder] _ in
             let result = Result<Int, any Error> {
@@ -79,7 +80,7 @@ extension QuorumNode {
                     "milliseconds": "\((now - begun).milliseconds)",
                 ])
             origin.snapshots.notBefore = nil
-            // One that was fetched meanwhile may go further.
+            // A snapshot fetched in the meantime may be newer.
             guard id > origin.snapshots.newest ?? BootstrapSnapshot.id else {
                 return removeObsoleteSnapshots(origin)
             }
@@ -91,17 +92,16 @@ extension QuorumNode {
                 "a metadata snapshot can't be written; the log is kept as it is",
                 metadata: ["snapshot": "\(id)", "error": "\(error)"])
             origin.snapshots.notBefore = now + Self.retryInterval
-            // A snapshot is as urgent as it was before this one was tried.
+            // Keep the snapshot due.
             origin.snapshots.bytesSinceLast += options.snapshotBytes
         }
     }
 
-    // MARK: The log's start
+    // MARK: The log start offset
 
-    /// Removes what the older of the two newest snapshots stands for, once the log is durable there.
+    /// Advances the log start offset to the older of the two newest snapshots, once the log is durable there.
     ///
-    /// Nothing of it waits for the disk on this loop: first the new start is noted, then the log
-    /// begins there, then the files below go.
+    /// The event loop never blocks: the new start is checkpointed, then applied, and then the segments are deleted.
     func advanceLogStart(_ running: Participation) {
         guard isRunning(running), !running.diskWork.contains(.logStart),
             let start = running.snapshots.logStart, running.log.durableOffset >= start
@@ -135,7 +135,7 @@ extension QuorumNode {
         if origin.log.startOffset >= ticket.start {
             removeObsoleteSnapshots(origin)
         } else if origin.snapshots.logStart == nil {
-            // The log was truncated meanwhile, so that the start has to be noted once more.
+            // The log was truncated in the meantime, so the start must be checkpointed again.
             origin.snapshots.logStart = ticket.start
         }
         advanceLogStart(origin)
@@ -161,7 +161,7 @@ extension QuorumNode {
         advanceLogStart(origin)
     }
 
-    /// Removes the snapshots that end below the log's start: no state is made of them any more.
+    /// Deletes the snapshots that end below the log start offset.
     func removeObsoleteSnapshots(_ running: Participation) {
         let start = running.log.startOffset
         guard start > 0 else { return }

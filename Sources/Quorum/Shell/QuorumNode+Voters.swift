@@ -4,7 +4,7 @@ internal import Logging
 package import NIOCore
 package import Raft
 
-/// How an operator's change of the voters is carried out.
+/// Options for an operator's voter change.
 package struct VoterChangeOptions: Hashable, Sendable {
     /// Skips the check that the live, caught-up voters are a majority afterwards.
     package var isForced: Bool
@@ -19,10 +19,10 @@ package struct VoterChangeOptions: Hashable, Sendable {
 
 /// Changing the voters, one at a time.
 extension QuorumNode {
-    /// How long after a refusal that may pass the change is tried again.
+    /// The backoff after a retriable rejection.
     static let changePause = TimeAmount.milliseconds(50)
 
-    /// An operator's request, from its arrival until it is answered.
+    /// An operator's pending request.
     private struct VoterRequest {
         var change: VoterChange
         var options: VoterChangeOptions
@@ -31,14 +31,13 @@ extension QuorumNode {
         var completion: (Result<[Voter], QuorumError>) -> Void
     }
 
-    /// Makes a controller that observes the log a voter, in place of a silent voter with the same node id.
+    /// Promotes an observing controller to voter, replacing an unreachable voter with the same node id.
     ///
-    /// While it has not caught up, or another change is under way, it is tried again until `deadline`.
+    /// Retries until `deadline` while the controller lags or another change is pending.
     /// - Parameters:
-    ///   - directory: the id of its metadata log directory; `nil` if only one replica has this id.
-    ///   - check: refuses a replica, before each try, by the levels of metadata that it understands;
-    ///     `nil` if it has not said.
-    ///   - completion: called once, on the event loop, with the voters when that is committed.
+    ///   - directory: its metadata log directory id; `nil` if only one replica has this node id.
+    ///   - check: validates the replica's supported metadata levels, `nil` if unknown, before each attempt.
+    ///   - completion: called once, on the event loop, with the committed voters.
     package func addVoter(
         id: NodeID, directory: DirectoryID?, host: String, port: Int,
         options: VoterChangeOptions = VoterChangeOptions(), deadline: NIODeadline,
@@ -51,7 +50,7 @@ extension QuorumNode {
                 .failure(
                     .refused(
                         .invalidRequest,
-                        "a voter needs an id of 0 or more, and the host and port that it listens at"
+                        "a voter needs a non-negative id and a valid host and port"
                     )))
         }
         carryOut(
@@ -61,9 +60,9 @@ extension QuorumNode {
             since: now)
     }
 
-    /// Makes a voter an observer.
+    /// Demotes a voter to observer.
     ///
-    /// - Parameter directory: if it is given, only a voter with this directory is removed.
+    /// - Parameter directory: if given, the voter must have this directory id.
     package func removeVoter(
         id: NodeID, directory: DirectoryID?, options: VoterChangeOptions = VoterChangeOptions(),
         deadline: NIODeadline, completion: @escaping (Result<[Voter], QuorumError>) -> Void
@@ -112,7 +111,7 @@ extension QuorumNode {
         }
     }
 
-    /// Returns what adds the new directory of a voter, once the removal of the old one is committed.
+    /// Returns the completion that adds a voter's new directory once the old one's removal is committed (R26).
     private func continuation(
         of request: VoterRequest, with addition: VoterChange
     ) -> (Result<[Voter], QuorumError>) -> Void {
@@ -129,12 +128,12 @@ extension QuorumNode {
         }
         return { [rest] result in
             guard case .success = result else { return request.completion(result) }
-            // The commit is reported while effects are performed, so the next step waits for its own turn.
+            // The commit is reported while effects are performed, so the next step is deferred.
             self.eventLoop.assumeIsolated().execute { self.carryOut(rest, since: self.now) }
         }
     }
 
-    /// Tries a request again after a refusal that may pass, or else reports the refusal.
+    /// Schedules a retry after a retriable rejection, or else fails the request.
     private func retry(
         _ request: VoterRequest, after error: VoterChangeError, since start: MonotonicTime,
         in running: Participation
@@ -172,8 +171,8 @@ extension QuorumNode {
             change.complete(
                 .failure(
                     .unknownOutcome(
-                        "the change of the voters was written, and is not committed yet; look at "
-                            + "the quorum's status before trying again")))
+                        "the voter change was appended, but is not committed yet; check "
+                            + "`millrace quorum status` before retrying")))
         }
         running.waiting.changes[token] = WaitingCallers.Change(
             offset: offset, epoch: epoch, complete: completion, timeout: timeout)
@@ -185,8 +184,8 @@ extension QuorumNode {
 
     func changesInterrupted(_ epoch: LeaderEpoch, in running: Participation) {
         let error = QuorumError.unknownOutcome(
-            "this controller lost the leadership before it knew whether the change was committed; look at "
-                + "the quorum's status before trying again")
+            "this controller lost the leadership before it knew whether the change was committed; check "
+                + "`millrace quorum status` before retrying")
         endChanges(in: running, .failure(error)) { $0.epoch <= epoch }
     }
 
@@ -197,7 +196,7 @@ extension QuorumNode {
         guard !running.waiting.changes.isEmpty else { return }
         let over = running.waiting.changes.filter { isOver($0.value) }
         for token in over.keys.sorted(by: { $0.rawValue < $1.rawValue }) {
-            // A caller that was told before may have ended the participation, and with it the others.
+            // An earlier completion may have ended the participation and failed the remaining callers.
             guard let change = running.waiting.changes.removeValue(forKey: token) else { continue }
             change.timeout.cancel()
             change.complete(result)
@@ -206,7 +205,7 @@ extension QuorumNode {
 
     // MARK: This node's own entry
 
-    /// A voter that listens elsewhere than the voter set says tells the leader.
+    /// Reports this voter's address to the leader if it differs from the voter set.
     func tellOwnAddress() {
         guard let running, !running.isTellingAddress, let listener = options.listener,
             listener.port > 0, running.raft.isVoter,
@@ -226,7 +225,7 @@ extension QuorumNode {
             PeerRequest(.updateVoter(voter, epoch: epoch)), in: running)
     }
 
-    /// Another voter says where it listens.
+    /// Handles another voter's address update.
     func takeUpdate(of voter: Voter, in running: Participation) {
         guard var entry = running.raft.voterSet?[voter.id], entry.isSame(as: voter.key),
             PeerAddresses.isUsable(Endpoint(host: voter.host, port: voter.port)),
@@ -243,19 +242,19 @@ extension QuorumNode {
         admit(.caller(.changeVoters(change)))
         do throws(VoterChangeError) {
             try append(change)
-            logger.info("a voter listens elsewhere", metadata: ["voter": "\(voter)"])
+            logger.info("updated a voter's address", metadata: ["voter": "\(voter)"])
         } catch {
-            // The voter asks again.
+            // The voter retries.
             logger.debug("a voter was not updated", metadata: ["error": "\(error)"])
         }
     }
 
     // MARK: Levels
 
-    /// More replicas than this don't fetch from one leader.
+    /// Bounds the number of tracked replicas.
     private static let maxLevels = 8_192
 
-    /// Notes which metadata records a replica that fetches understands.
+    /// Records the metadata levels that a fetching replica supports.
     func noteLevels(
         _ levels: ClosedRange<Int32>, of replica: ReplicaKey, in running: Participation
     ) {
@@ -266,15 +265,14 @@ extension QuorumNode {
         running.levels[replica] = levels
     }
 
-    /// What each replica understands that has fetched from this leader and is no voter.
+    /// The metadata levels supported by each observer that has fetched from this leader.
     package var observerLevels: [ReplicaKey: ClosedRange<Int32>] {
         guard let running else { return [:] }
         guard let set = running.raft.voterSet else { return running.levels }
         return running.levels.filter { !set.isVoter($0.key) }
     }
 
-    /// The levels of metadata records that a replica understands; `nil` if it has not fetched from
-    /// this leader since it leads.
+    /// Returns the metadata levels that a replica supports; `nil` if it has not fetched in this epoch.
     package func metadataLevels(of replica: ReplicaKey) -> ClosedRange<Int32>? {
         if replica.id == options.local, replica.directory.map({ $0 == options.directory }) ?? true {
             return options.metadataLevels

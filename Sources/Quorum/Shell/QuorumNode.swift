@@ -4,23 +4,21 @@ package import NIOCore
 package import Raft
 package import Storage
 
-/// The shell of one replica of the metadata log: it tells the state machine what the network, the disk and
-/// the clock say, and does what the state machine decides, in its order.
+/// The driver of one metadata log replica: it connects `RaftNode` to the network, the disk and the clock.
 ///
-/// What happens is a `QuorumEvent` and comes in through `admit`; what the state machine wants done is a
-/// `RaftEffect` and goes out through `perform`. `QuorumPhase` says what the node has at which time; beside
-/// it are only the parts that outlive an absence from the quorum.
+/// Inputs are `QuorumEvent`s and enter through `admit`; outputs are `RaftEffect`s and leave through `perform`.
+/// `QuorumPhase` holds the state of each phase; the fields here survive leaving and rejoining the quorum.
 ///
-/// Everything runs on the control loop. The disk is written on other threads, which report back, and what
-/// depends on durability leaves only after that report, because the state machine holds it until then.
+/// Everything runs on the control loop. Other threads write to disk and report back, and the state machine holds every
+/// message that depends on durability until then.
 ///
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
 package final class QuorumNode: @unchecked Sendable {
     package typealias Options = QuorumOptions
 
-    /// How often the recovery point is noted, at most.
+    /// The minimum interval between checkpoints.
     private static let checkpointInterval = TimeAmount.seconds(5)
-    /// How long a leader that stops waits for the others to hear of it.
+    /// How long a stopping leader waits for its EndQuorumEpoch requests to arrive.
     private static let farewell = TimeAmount.milliseconds(300)
 
     let options: QuorumOptions
@@ -29,34 +27,31 @@ package final class QuorumNode: @unchecked Sendable {
     let logger: Logger
     let peers: any QuorumPeers
     weak var listener: (any QuorumListener)?
-    /// Called when the replica can't take part, and never will by itself.
+    /// Called when the replica has permanently left the quorum after an error.
     package var onFailure: ((any Error) -> Void)?
 
     var phase = QuorumPhase.created
     var lastKnown = LastKnown()
-    /// The last leader that was known.
     var lastLeader: NodeID?
     let threads = QuorumThreads()
-    /// A controller's directory, locked from the start to the end.
+    /// A controller's directory, locked while the node runs.
     var directory: LogDirectory?
     let stateFile: QuorumStateFile
     private var timers: [RepeatedTask] = []
     private var lastToken: UInt64 = 0
-    /// How often the log was opened.
+    /// The number of times that the log was opened.
     var participations = 0
 
     var addresses: PeerAddresses
-    /// The offset after the last batch, or the last snapshot, that the listener was given.
+    /// The end offset of the last batch or snapshot delivered to the listener.
     var deliveredOffset: Offset = 0
     /// The first records of a new cluster, for its first leader to write.
     package internal(set) var bootstrapRecords: [[UInt8]] = []
-    /// What an observer knows to be committed.
+    /// An observer's latest known commit.
     var commit = CommitNote()
-    /// What an observer makes of the leaders that it meets.
     var recognition = LeaderRecognition()
-    /// When a controller last said why nobody is elected.
     var standstill = StandstillNotice()
-    /// The most bytes to ask a leader for; less when its answers don't arrive in time.
+    /// The current fetch size, which is halved when a fetch times out.
     var fetchBytes: Int
 
     package init(
@@ -76,13 +71,13 @@ package final class QuorumNode: @unchecked Sendable {
             bootstrapServers: options.bootstrapServers)
     }
 
-    // MARK: What is known
+    // MARK: State
 
     var now: MonotonicTime {
         MonotonicTime(nanoseconds: Int64(clamping: eventLoop.now.uptimeNanoseconds))
     }
 
-    /// The present participation; `nil` while the node takes no part in the quorum.
+    /// The current participation; `nil` while the node is out of the quorum.
     var running: Participation? {
         if case .running(let running) = phase { running } else { nil }
     }
@@ -96,7 +91,7 @@ package final class QuorumNode: @unchecked Sendable {
     package var highWatermark: Offset { max(running?.raft.highWatermark ?? 0, deliveredOffset) }
     package var logEndOffset: Offset { running?.raft.log.endOffset ?? lastKnown.endOffset }
 
-    /// The voters in force, sorted by id; none while this node has not learned of any.
+    /// The current voters, sorted by id; empty if none are known.
     package var voters: [Voter] {
         guard let running else { return lastKnown.voters }
         return running.raft.voterSet?.voters ?? []
@@ -109,9 +104,9 @@ package final class QuorumNode: @unchecked Sendable {
 
     // MARK: Starting and stopping
 
-    /// Opens the log and takes part.
+    /// Opens the log and joins the quorum.
     ///
-    /// - Throws: `QuorumError`, when what is on disk is unusable, in use, or another cluster's.
+    /// - Throws: `QuorumError` if the directory is unusable, locked, or belongs to another cluster.
     package func start() throws {
         eventLoop.preconditionInEventLoop()
         guard case .created = phase else { return }
@@ -124,7 +119,7 @@ package final class QuorumNode: @unchecked Sendable {
         } catch  where options.isController && error.isOfMetadataFiles {
             awaitRefetch(after: error)
         } catch {
-            // Whoever repairs what is wrong may start another node here.
+            // Release the directory, so that another node can start here after a repair.
             closeFiles()
             threads.end()
             throw error
@@ -150,7 +145,7 @@ package final class QuorumNode: @unchecked Sendable {
         }
     }
 
-    /// Hands a leadership over, and closes the log.
+    /// Resigns if this node leads, and closes the log.
     package func stop() async {
         let wasLeading = (try? await eventLoop.submit { self.resign() }.get()) ?? false
         if wasLeading {
@@ -170,7 +165,7 @@ package final class QuorumNode: @unchecked Sendable {
         return true
     }
 
-    /// Takes no part any more; what was begun on the disk goes on until the threads have ended.
+    /// Leaves the quorum; disk operations in progress continue until the threads stop.
     private func leaveForGood() {
         switch phase {
         case .created, .away, .corrupt: phase = .ended
@@ -183,9 +178,9 @@ package final class QuorumNode: @unchecked Sendable {
         peers.close()
     }
 
-    /// Closes what is open on the disk; nothing writes there any more.
+    /// Closes all files; no thread may be writing any more.
     private func closeFiles() {
-        // The next start remembers less without it.
+        // If this fails, the next start uses an older checkpoint.
         try? commit.unwritten?.write(to: options.directoryPath, fileSystem)
         do throws(LogError) {
             if case .stopping(let last) = phase {
@@ -193,30 +188,30 @@ package final class QuorumNode: @unchecked Sendable {
             }
             try directory?.close(clean: true)
         } catch {
-            logger.warning("the metadata log was not closed in order: \(error)")
+            logger.warning("failed to close the metadata log cleanly: \(error)")
         }
         phase = .ended
         directory = nil
     }
 }
 
-/// The threads that do what would hold up the event loop.
+/// The threads for blocking disk work.
 struct QuorumThreads {
     /// Makes the log durable.
     let flusher = LogFlusher(threads: 1)
-    /// Writes small files, one after the other.
+    /// Writes small files sequentially.
     let writer = WorkerPool(name: "quorum-writer", threads: 1)
     /// One thread for the snapshot that is taken, and one for the one that is fetched or loaded.
     let snapshots = WorkerPool(name: "quorum-snapshot", threads: 2)
 
-    /// Ends them after a start that failed: nobody stops that node.
+    /// Stops the threads after a failed start, because `stop` is never called then.
     func end() {
         flusher.stop()
         writer.stop()
         snapshots.stop()
     }
 
-    /// Ends them once they have done what was submitted.
+    /// Stops the threads after they have finished the submitted work.
     func stop() async {
         flusher.stop()
         await writer.shutdown()

@@ -2,17 +2,16 @@ internal import Essentials
 internal import NIOCore
 internal import Raft
 
-/// What a quorum node does, and what it has while it does that.
+/// The lifecycle phase of a quorum node, with that phase's state.
 ///
-/// - `created`: not started. `start` leads to `running`, or to `ended` when the log can't be opened.
-/// - `running`: takes part, with an open log. Leads to `away` when a write fails that may succeed later or
-///   when an observer refuses its leader, to `stopping` when the node is stopped, and to `ended` when
-///   somebody has to look at the disk.
-/// - `away`: opens its log again after a moment. Leads to `running`, or to `ended` when that is of no use.
-/// - `corrupt`: a controller found its log or a snapshot corrupt, in any of the phases above. Leads to `running`
-///   once there is a leader to refetch from, or to `ended` when there is no other controller.
-/// - `stopping`: waits until what it had begun on the disk has ended, then closes its log. Leads to `ended`.
-/// - `ended`: never takes part again.
+/// - `created`: not started. `start` leads to `running`, or to `ended` if the log cannot be opened.
+/// - `running`: participates with an open log. Leads to `away` after a transient write error or when an observer
+///   rejects its leader, to `stopping` on shutdown, and to `ended` after a fatal disk error.
+/// - `away`: reopens its log after a delay. Leads to `running`, or to `ended` after a fatal error.
+/// - `corrupt`: a controller found its log or a snapshot corrupt, in any phase above. Leads to `running` once there is
+///   a leader to refetch from, or to `ended` if there is no other controller.
+/// - `stopping`: waits for pending disk operations, then closes its log. Leads to `ended`.
+/// - `ended`: final.
 enum QuorumPhase {
     case created
     case running(Participation)
@@ -21,19 +20,18 @@ enum QuorumPhase {
     case stopping(Participation)
     case ended
 
-    /// Out of the quorum for a moment.
+    /// The state while the node is temporarily out of the quorum.
     struct Absence {
-        /// What this one had begun on the disk must have ended before the log is opened again.
+        /// Its disk operations must complete before the log is reopened.
         let previous: Participation
-        /// What an observer knew when its own disk failed: it goes back to that leader, and names it
-        /// meanwhile.
+        /// An observer's state when its disk failed; it keeps naming that leader and returns to it.
         ///
-        /// `nil` when the node looks for a leader as after a start.
+        /// `nil` if the node must rediscover the leader.
         let election: ElectionState?
     }
 }
 
-/// What was known of the log and the quorum when the node last took part.
+/// The log and quorum state at the time that the node last left the quorum.
 struct LastKnown {
     var epoch = LeaderEpoch.none
     var endOffset: Offset = 0
@@ -48,41 +46,40 @@ struct LastKnown {
     }
 }
 
-/// One time that a node takes part in the quorum: from opening its log until it stops or has to leave.
+/// The state of one period of quorum membership, from opening the log until the node stops or leaves.
 ///
-/// Everything is here that counts for nothing afterwards, so that none of it reaches the next time.
+/// It is discarded as a whole, so that nothing stale reaches the next period.
 ///
 /// `@unchecked Sendable`: all state is touched on the node's event loop only.
 final class Participation: @unchecked Sendable {
-    /// Reports of the disk and answers of others carry it, and count only for the same participation.
+    /// Tags disk completions and responses, so that those of earlier participations are ignored.
     let number: Int
     var raft: RaftNode
     let log: MetadataLog
-    /// The note of what was acknowledged, on a controller; `nil` while that can't be written.
+    /// A controller's checkpoint of the acknowledged end; `nil` if it cannot be written.
     let acknowledged: AcknowledgedEnd?
 
-    /// What the state machine wants done, with the bytes of the answer that this follows from.
+    /// Pending effects, each with the payload of the response that caused it.
     var effects: [(effect: RaftEffect, fetched: ByteBuffer?)] = []
     var isPerforming = false
     /// Batches that were proposed and not yet appended, the oldest first.
     var proposals: [ByteBuffer] = []
-    /// Requests of other replicas that the state machine has still to answer.
+    /// Inbound requests that wait for the state machine's response.
     var requests: [RequestToken: PendingRequest] = [:]
-    /// Callers who wait for this node, as leader, to have done something.
     var waiting = WaitingCallers()
-    /// The levels of metadata records that each replica understands that fetches from this leader.
+    /// The metadata levels supported by each replica that fetches from this leader.
     var levels: [ReplicaKey: ClosedRange<Int32>] = [:]
-    /// Whether the leader has been told where this voter listens, and has not answered yet.
+    /// Whether an update of this voter's address is in flight.
     var isTellingAddress = false
 
     var diskWork: DiskWork = []
     /// The newest election state, while it waits for an older one to be written.
     var unwrittenElection: (state: ElectionState, write: UInt64)?
-    /// Until then no flush begins that has no records to make durable.
+    /// The earliest time for a flush without new records.
     var nextIdleFlush: MonotonicTime?
     var timer: (scheduled: Scheduled<Void>, deadline: MonotonicTime)?
     var deliveries = DeliveryQueue()
-    /// The epoch that the listener was told it leads.
+    /// The epoch of the last `startedLeading` delivered to the listener, while it leads.
     var leading: LeaderEpoch?
     var snapshots: SnapshotState
 
@@ -97,11 +94,11 @@ final class Participation: @unchecked Sendable {
         self.snapshots = snapshots
     }
 
-    /// Whether something that was begun on the disk has not ended yet.
+    /// Whether a disk operation is still in progress.
     var isUsingDisk: Bool { !diskWork.isEmpty || snapshots.download.isBeingVerified }
 }
 
-/// What is under way on other threads for one participation; there is at most one of each.
+/// The disk operations in progress for one participation, at most one of each kind.
 struct DiskWork: OptionSet {
     let rawValue: UInt8
 
@@ -109,7 +106,7 @@ struct DiskWork: OptionSet {
     static let flush = DiskWork(rawValue: 2)
     static let checkpoint = DiskWork(rawValue: 4)
     static let snapshot = DiskWork(rawValue: 8)
-    /// The log's start is noted, or what lies below is removed.
+    /// The log start offset is being checkpointed, or the segments below it deleted.
     static let logStart = DiskWork(rawValue: 16)
     /// A snapshot that was served is checked.
     static let snapshotCheck = DiskWork(rawValue: 32)

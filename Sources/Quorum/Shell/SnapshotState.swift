@@ -2,22 +2,22 @@ internal import Essentials
 internal import Raft
 internal import Storage
 
-/// The snapshots of one participation: what there is, and what is taken, fetched and served.
+/// The snapshot state of one participation.
 struct SnapshotState {
-    /// The newest whole one.
+    /// The newest complete snapshot.
     private(set) var newest: SnapshotID?
-    /// Its size, once that was asked for.
+    /// Its cached size.
     var newestBytes: Int?
-    /// How much of the log was handed out since.
+    /// The log bytes delivered since the last snapshot.
     var bytesSinceLast = 0
-    /// When the last one was taken or tried.
+    /// When the last snapshot was taken or attempted.
     var lastTime: MonotonicTime
-    /// After one failed: until then none is begun.
+    /// The end of the backoff after a failed snapshot.
     var notBefore: MonotonicTime?
-    /// Where the log is to start, as soon as it is durable up to there.
+    /// The pending log start offset, applied once the log is durable up to it.
     var logStart: Offset?
     var download = SnapshotTransfer.none
-    /// The files that are handed to others, kept open.
+    /// The open files of the snapshots being served.
     var served: [ServedSnapshot] = []
 
     init(newest: SnapshotID?, now: MonotonicTime) {
@@ -31,12 +31,11 @@ struct SnapshotState {
     }
 }
 
-/// A snapshot that comes from the leader.
+/// The state of a snapshot download.
 enum SnapshotTransfer {
     case none
     case receiving(PartialSnapshot)
-    /// All of it is here and is read on another thread; it is not wanted when the state machine has given it
-    /// up meanwhile.
+    /// Fully received and being verified; `isWanted` is false if the state machine has since discarded it.
     case verifying(SnapshotID, bytes: Int, isWanted: Bool)
 
     var isBeingVerified: Bool {
@@ -44,16 +43,15 @@ enum SnapshotTransfer {
     }
 }
 
-/// What is here of a snapshot that is being fetched.
+/// The received part of a snapshot.
 struct PartialSnapshot {
     let id: SnapshotID
     let path: String
     let file: any File
-    /// So many bytes are written.
+    /// The number of bytes written.
     var position: Int64 = 0
 }
 
-/// A snapshot that others fetch.
 struct ServedSnapshot {
     let id: SnapshotID
     let file: any File

@@ -1,17 +1,17 @@
 internal import Essentials
 internal import Raft
 
-/// When a controller says why nobody is elected, and what it says.
+/// Diagnoses why no leader can be elected, and rate-limits the log message.
 struct StandstillNotice {
-    /// How long no leader is heard before the first notice.
+    /// The time without leader contact before the first message.
     private static let patience = Duration.seconds(10)
     private static let interval = Duration.seconds(30)
 
-    /// When a leader was last heard, or this controller led, or the first look was taken.
+    /// The last time that this controller led or had leader contact, or else the first check.
     private var heard: MonotonicTime?
     private var lastNotice: MonotonicTime?
 
-    /// Returns whether it is time for a notice; called every second.
+    /// Returns whether a message is due; called every second.
     mutating func isDue(hearsLeader: Bool, now: MonotonicTime) -> Bool {
         guard !hearsLeader, let heard else {
             heard = now
@@ -24,10 +24,10 @@ struct StandstillNotice {
 
     mutating func wasGiven(at now: MonotonicTime) { lastNotice = now }
 
-    /// Why no leader is elected; `nil` before that has lasted, or if this controller cannot tell.
+    /// Returns why no leader is elected; `nil` during the grace period, or if the cause is unknown.
     ///
-    /// R28: `accept-quorum` can lose committed metadata, so it is named only while a running voter itself
-    /// reports lost state.
+    /// R28: `accept-quorum` can lose committed metadata, so it is suggested only while a running voter itself reports
+    /// lost state, never because a voter is unreachable.
     func reason(_ raft: RaftNode, now: MonotonicTime) -> String? {
         guard !raft.hearsLeader, let heard, now - heard >= Self.patience else { return nil }
         func lastResort(_ subject: String) -> String {
@@ -40,7 +40,7 @@ struct StandstillNotice {
                 "this controller has lost metadata that it had acknowledged, and does not vote for a "
                 + "controller that may lack it. \(lastResort("this controller"))"
         }
-        // The others may lead and vote without a controller that is no voter.
+        // The voters can elect a leader without this observer.
         guard raft.isVoter, let voters = raft.voterSet else { return nil }
         let pasts = raft.pastsOfVoters(since: now - Self.patience / 2)
         let others = voters.ids.filter { $0 != raft.local.id }

@@ -2,15 +2,15 @@ internal import Essentials
 internal import Raft
 
 extension VoterChangeError {
-    /// How long a refused change is tried again.
+    /// How long a rejected change is retried.
     enum RetryPolicy {
         case never
-        /// Until every live replica has had the time to fetch, and every dead one to time out.
+        /// Until every live replica has had time to fetch, and every dead one to time out.
         case briefly
         case untilDeadline
     }
 
-    /// What a caller is told of it, and how long the reason may take to pass.
+    /// Returns the error to report to the caller, and the retry policy.
     func meaning(for change: VoterChange) -> (QuorumError, RetryPolicy) {
         let id =
             switch change {
@@ -25,7 +25,7 @@ extension VoterChangeError {
             return (
                 .refused(
                     .requestTimedOut,
-                    "another change of the voters, at offset \(offset), is not committed yet; try "
+                    "another voter change, at offset \(offset), is not committed yet; try "
                         + "again later"), .untilDeadline
             )
         case .notReady:
@@ -39,14 +39,15 @@ extension VoterChangeError {
                     .duplicateVoter,
                     "controller \(voter.id) is a voter already, with directory "
                         + "\(voter.directory?.description ?? "unknown") at \(voter.host):"
-                        + "\(voter.port); a voter reports a new address by itself when it starts"),
+                        + "\(voter.port); a voter reports a new address automatically when it starts"
+                ),
                 .never
             )
         case .notVoter:
             return (
                 .refused(
                     .voterNotFound,
-                    "\(name) is no voter, or votes with another directory; see the quorum's status"
+                    "\(name) is not a voter, or has another directory id; run `millrace quorum status`"
                 ), .never
             )
         case .notObserving:

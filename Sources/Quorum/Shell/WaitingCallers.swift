@@ -2,7 +2,7 @@ internal import Essentials
 internal import NIOCore
 internal import Raft
 
-/// Callers who wait for this node, as leader, to have done something.
+/// The local callers that wait for a leader operation.
 struct WaitingCallers {
     struct Change {
         let offset: Offset
@@ -18,14 +18,14 @@ struct WaitingCallers {
         let timeout: Scheduled<Void>
     }
 
-    /// They wait until a change of the voters is committed.
+    /// Waiting for a voter change to commit.
     var changes: [RequestToken: Change] = [:]
-    /// They wait for the state machine to say whether it leads.
+    /// Waiting for the leadership to be confirmed.
     var reads: [RequestToken: (Result<Offset, QuorumError>) -> Void] = [:]
-    /// They wait until everything below `end` was handed out.
+    /// Waiting for the records below `end` to be delivered.
     var confirmedReads: [(end: Offset, complete: (Result<Offset, QuorumError>) -> Void)] = []
-    /// They wait for the state machine to have handed over.
+    /// Waiting for this leader to resign.
     var transfers: [RequestToken: HandOver] = [:]
-    /// They wait for the successor to lead.
+    /// Waiting for the successor to be elected.
     var handOvers: [RequestToken: HandOver] = [:]
 }
