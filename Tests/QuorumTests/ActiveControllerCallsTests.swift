@@ -7,12 +7,12 @@ import Quorum
 import Synchronization
 import Testing
 
-/// Calls that only the active controller answers, made while that changes.
+/// Requests to the active controller during a failover.
 struct ActiveControllerCallsTests {
     private static let first = Endpoint(host: "first", port: 1)
     private static let second = Endpoint(host: "second", port: 2)
 
-    /// The controllers that were asked, and what each of them answers.
+    /// Records the requests that controllers receive, and scripts their responses.
     private final class Controllers: Sendable {
         struct State {
             var leader: Endpoint?
@@ -30,7 +30,7 @@ struct ActiveControllerCallsTests {
         }
     }
 
-    /// Makes a call, and returns its outcome; `nil` if it was served on this node.
+    /// Sends a request and returns its outcome; `nil` if it was served on this node.
     private func call(
         _ controllers: Controllers, within time: TimeAmount = .seconds(30),
         after tries: Int = 0, _ change: @escaping @Sendable () -> Void = {},

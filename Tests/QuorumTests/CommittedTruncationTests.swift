@@ -6,9 +6,9 @@ import Storage
 import Synchronization
 import Testing
 
-/// A node keeps what it noted as committed before a restart, though no leader has confirmed it since.
+/// A node keeps the records that it checkpointed as committed before a restart.
 @Suite(.serialized) struct CommittedTruncationTests {
-    /// One node has a record that the others have not, as if they had lost it.
+    /// One node has a record that the others lack, as if they had lost it.
     @Test(arguments: [true, false])
     func aNodeDoesNotGiveUpWhatItKnowsToBeCommitted(isNoted: Bool) async throws {
         let cluster = try await QuorumCluster(voterCount: 3)
@@ -45,7 +45,7 @@ import Testing
         _ = try await cluster.leader(of: members).propose(["new"])
         let third = try await cluster.start(3)
         if isNoted {
-            let error = try await eventually("it gives up") {
+            let error = try await eventually("the node fails") {
                 third.failure.error.withLock { $0 }
             }
             guard case .diverged(let reason)? = error as? QuorumError else {
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    /// Adds a record in the log's last epoch, noted as committed or not; returns the log's end.
+    /// Appends a record in the log's last epoch, optionally checkpointed as committed; returns the log end.
     private func appendAlone(at path: String, isNoted: Bool) throws -> Offset {
         let directory = try LogDirectory.open(path)
         let (log, _) = try directory.openLog(LogDirectory.metadataFolder)

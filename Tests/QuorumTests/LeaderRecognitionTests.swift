@@ -5,11 +5,11 @@ import Testing
 
 @testable import Quorum
 
-/// The small values that the node is made of, without a disk or a network.
+/// Unit tests of the node's pure components.
 struct LeaderRecognitionTests {
     private func seconds(_ count: Int64) -> MonotonicTime { .zero + .seconds(count) }
 
-    // MARK: Whom an observer follows
+    // MARK: Leader verification
 
     @Test func aLeaderIsRecognisedForItsEpochOnly() {
         var recognition = LeaderRecognition()
@@ -26,7 +26,7 @@ struct LeaderRecognitionTests {
         var recognition = LeaderRecognition()
         var verdicts: [LeaderRecognition.Verdict] = []
         for time in [100, 109, 110, 111] as [Int64] {
-            // A leader that has what is committed ends that.
+            // A verified leader resets the timer.
             if time == 111 { recognition.recognise(1, in: 5) }
             verdicts.append(
                 recognition.refuseLeader(now: seconds(time), fetchTimeout: .seconds(2)))
@@ -51,7 +51,7 @@ struct LeaderRecognitionTests {
         #expect(!mayForget(recognition, 100))
     }
 
-    // MARK: What an observer notes
+    // MARK: The commit checkpoint
 
     @Test func oneNoteIsWrittenAtATimeAndTheNewestNext() {
         let commits = (1...3).map { ObservedCommit(endOffset: Offset(Int64($0)), epoch: 1) }
@@ -83,7 +83,7 @@ struct LeaderRecognitionTests {
         #expect(written?.endOffset == 5 && !note.isNew)
     }
 
-    // MARK: When a standstill is explained
+    // MARK: Election stalls
 
     @Test func aStandstillIsExplainedAfterTenSecondsAndThenEveryThirty() {
         var notice = StandstillNotice()
@@ -95,7 +95,7 @@ struct LeaderRecognitionTests {
         #expect(given == [15, 45])
     }
 
-    // MARK: Where the others are
+    // MARK: Peer addresses
 
     private func voter(_ id: NodeID, port: Int) -> Voter {
         Voter(id: id, directory: nil, host: "host", port: port)
@@ -130,7 +130,7 @@ struct LeaderRecognitionTests {
         #expect(addresses.address(of: 2, in: nil) == servers[1])
     }
 
-    // MARK: What the listener is told
+    // MARK: The delivery queue
 
     @Test func nothingIsToldWhileASnapshotLoadsOrTheListenerIsBusy() {
         let id = SnapshotID(endOffset: 5, epoch: 1)
@@ -138,13 +138,13 @@ struct LeaderRecognitionTests {
         queue.append(.load(id))
         queue.append(.batches(below: 9))
         queue.append(.startedLeading(2))
-        // The second one is turned away: the first one is telling the listener.
+        // The second caller is rejected, because the first is still delivering.
         var mayTell = [queue.begin(), queue.begin()]
         var told = [queue.next()]
         queue.beginLoading(id)
         told.append(queue.next())
         mayTell.append(queue.begin())
-        // The log is replaced meanwhile, so that the batches that wait are gone.
+        // Replacing the log drops the pending batches.
         queue.dropLog()
         let isWanted = [queue.endLoading(SnapshotID(endOffset: 6, epoch: 1)), queue.endLoading(id)]
         #expect(isWanted == [false, true])

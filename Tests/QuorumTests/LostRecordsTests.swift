@@ -7,7 +7,7 @@ import Testing
 
 @testable import Quorum
 
-/// A voter that lost records which it had acknowledged elects no leader that lacks them.
+/// A voter that lost acknowledged records elects no leader that lacks them.
 @Suite(.serialized) struct LostRecordsTests {
     private func withCluster(_ body: (QuorumCluster) async throws -> Void) async throws {
         let cluster = try await QuorumCluster(voterCount: 3)
@@ -26,7 +26,7 @@ import Testing
         }
     }
 
-    /// Two voters have two records that the third never got; all are stopped then, in `epoch` at most.
+    /// Commits two records on two of three voters, then stops all of them, in `epoch` at most.
     private func leaveOneBehind(
         _ cluster: QuorumCluster
     ) async throws -> (full: [NodeID], behind: NodeID, epoch: LeaderEpoch) {
@@ -48,24 +48,24 @@ import Testing
         return (members.map(\.id), behind.id, epoch)
     }
 
-    /// Starts two voters of which one has lost something, and a while later the one that has everything.
+    /// Starts two voters, one of which has lost records, and later the voter that has all records.
     private func elect(
         _ cluster: QuorumCluster, damaged: NodeID, behind: NodeID, whole: NodeID,
         after epoch: LeaderEpoch
     ) async throws {
         var members = [try await cluster.start(damaged), try await cluster.start(behind)]
-        // This is many times as long as an election takes.
+        // Many election timeouts.
         try await Task.sleep(for: .seconds(3))
         for member in members {
-            // From time to time a voter goes back to the leader that it knew, and names it then. A
-            // candidate with enough pre-votes would have begun a newer epoch.
+            // A voter periodically returns to its last leader and names it. A candidate with enough pre-votes would
+            // have started a newer epoch.
             let account = member.witness.account
             #expect(account.epochsLed == [] && account.leader != member.id)
             #expect(account.leaderEpoch <= epoch)
         }
         members.append(try await cluster.start(whole))
         try await has(["old", "new", "newer"], members)
-        // The damaged voter has everything again, and votes again.
+        // The voter has recovered its records, and votes again.
         let last = members.removeLast()
         await last.stop()
         _ = try await cluster.leader(of: members).propose(["newest"])
@@ -103,7 +103,7 @@ import Testing
         }
     }
 
-    /// The other two voters are lost for good, and whoever runs the cluster has said so.
+    /// The other two voters are permanently lost, and the operator has enabled unsafe recovery.
     @Test func aFormattedDiskElectsWhatIsLeftOnceThatIsAccepted() async throws {
         try await withCluster { cluster in
             let (full, _, _) = try await leaveOneBehind(cluster)

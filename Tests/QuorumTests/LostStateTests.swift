@@ -40,7 +40,7 @@ struct LostStateTests {
         }
     }
 
-    /// What is said after 20 seconds without a leader.
+    /// Returns the advice after 20 seconds without a leader.
     private func advice(_ raft: RaftNode) throws -> String {
         var notice = StandstillNotice()
         _ = notice.isDue(hearsLeader: true, now: .zero)

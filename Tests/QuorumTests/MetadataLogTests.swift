@@ -6,7 +6,7 @@ import Storage
 import TestSupport
 import Testing
 
-/// The log and its snapshots on disk, as one process leaves them to the next.
+/// Recovery of the log and its snapshots from disk.
 struct MetadataLogTests {
     private func withFolder(_ body: (String) throws -> Void) throws {
         let path = FileManager.default.temporaryDirectory
@@ -29,7 +29,7 @@ struct MetadataLogTests {
         }
     }
 
-    /// Makes a log of `count` records in several segments.
+    /// Writes `count` records in several segments.
     private func fill(_ found: MetadataLog.Found, count: Int64, epoch: LeaderEpoch) throws {
         for offset in 0..<count {
             try found.log.append(
@@ -48,7 +48,7 @@ struct MetadataLogTests {
         try writer.finish()
     }
 
-    /// A leader that was cut off has records of epoch 3 where the others agreed on those of epoch 5.
+    /// A partitioned leader has records of epoch 3 where the others committed records of epoch 5.
     @Test func aResetThatIsBrokenOffAnywhereIsFinishedAtTheNextStart() throws {
         let id = SnapshotID(endOffset: 30, epoch: 5)
         var isDone = false

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Quorum
 
-/// Decisions after which metadata may be lost: whether a replica goes on, and what it drops.
+/// Decisions that can lose metadata: whether a replica continues, and what it discards.
 struct MetadataLogVerdictTests {
     private func facts(
         isController: Bool = true, directoryFailure: LogError? = nil
@@ -18,7 +18,7 @@ struct MetadataLogVerdictTests {
     private static let noSpace: Int32 = 28
     private static let inputOutput: Int32 = 5
 
-    // MARK: After the disk has failed
+    // MARK: Storage errors
 
     @Test func aFullDiskIsNoReasonToStayAway() {
         let error = LogError.io(FileError("write", "f", code: Self.noSpace))
@@ -69,7 +69,7 @@ struct MetadataLogVerdictTests {
         #expect(MetadataLogVerdict(opening: missing, facts()) == .refetch(missing))
     }
 
-    // MARK: On the word of a leader
+    // MARK: Truncation requested by a leader
 
     @Test func committedRecordsAreNotTruncated() {
         for isController in [true, false] {
@@ -89,7 +89,7 @@ struct MetadataLogVerdictTests {
         #expect(observer.objection(toReplacementBy: older) == nil)
     }
 
-    // MARK: When log and snapshots are opened
+    // MARK: Log coverage at startup
 
     /// A log from `start` to 20, of epoch 3 below 15 and of epoch 4 from there on.
     private func coverage(_ newest: SnapshotID?, start: Offset) -> LogCoverage {
@@ -110,7 +110,7 @@ struct MetadataLogVerdictTests {
         ] {
             #expect(coverage(id, start: 0) == .replaceLog(by: id))
         }
-        // The replacement was broken off after the new start had been noted.
+        // The replacement was interrupted after the new start offset was checkpointed.
         let id = SnapshotID(endOffset: 10, epoch: 5)
         #expect(coverage(id, start: 10) == .replaceLog(by: id))
     }

@@ -5,7 +5,7 @@ import Quorum
 import Raft
 import Synchronization
 
-/// The network between the nodes of one test, within this process.
+/// An in-process network between the nodes of one test.
 final class PeerNetwork: Sendable {
     private struct State {
         var nodes: [Endpoint: (node: QuorumNode, listener: Int)] = [:]
@@ -15,7 +15,7 @@ final class PeerNetwork: Sendable {
 
     private let state = Mutex(State())
 
-    /// Has a node answer at an address, until what is returned is stopped.
+    /// Binds a node to an address until the returned listener is stopped.
     func listen(_ node: QuorumNode, at address: Endpoint) -> Listener {
         state.withLock { state in
             state.lastListener += 1
@@ -24,7 +24,7 @@ final class PeerNetwork: Sendable {
         }
     }
 
-    /// A node that answers at an address.
+    /// A node bound to an address.
     struct Listener {
         fileprivate let network: PeerNetwork
         fileprivate let address: Endpoint
@@ -51,7 +51,7 @@ final class PeerNetwork: Sendable {
     }
 }
 
-/// One node's way to the others.
+/// One node's transport.
 ///
 /// `@unchecked Sendable`: all state is touched on `eventLoop` only.
 final class NetworkPeers: QuorumPeers, @unchecked Sendable {
@@ -84,7 +84,7 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard let (node, listener) = network.node(at: address) else {
             var failure = Failure(
-                status: .unavailable, "nobody listens at \(address)", isUnprocessed: true)
+                status: .unavailable, "connection refused by \(address)", isUnprocessed: true)
             failure.isConnectionRefused = true
             return eventLoop.execute { [failure] in completion(.failure(failure)) }
         }
@@ -92,7 +92,7 @@ final class NetworkPeers: QuorumPeers, @unchecked Sendable {
         lastQuestion += 1
         let number = lastQuestion
         let timeout = eventLoop.scheduleTask(in: .nanoseconds(timeout.nanoseconds)) {
-            self.end(number, .failure(Failure(status: .deadlineExceeded, "no answer in time")))
+            self.end(number, .failure(Failure(status: .deadlineExceeded, "timed out")))
         }
         questions[number] = Question(
             listener: listener, timeout: timeout, completion: completion)

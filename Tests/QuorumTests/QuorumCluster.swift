@@ -9,7 +9,7 @@ import Raft
 import Storage
 import Synchronization
 
-/// What a listener was told, readable from anywhere; its state is the list of all records.
+/// A thread-safe listener that records its callbacks; its state is the list of all records.
 final class Witness: QuorumListener, Sendable {
     struct Account {
         var records: [String] = []
@@ -96,8 +96,7 @@ final class Witness: QuorumListener, Sendable {
     }
 }
 
-/// One process's part of a quorum: the node, its listener, and its place in the network if it is a
-/// controller.
+/// One member of a test quorum: the node, its listener and, for a controller, its network listener.
 final class Member: Sendable {
     let id: NodeID
     let node: QuorumNode
@@ -120,7 +119,7 @@ final class Member: Sendable {
         self.failure = failure
     }
 
-    /// Stops the node as a process does that is told to end.
+    /// Shuts the node down gracefully.
     func stop() async {
         await node.stop()
         await server?.stop()
@@ -240,7 +239,7 @@ final class QuorumCluster: Sendable {
         }
     }
 
-    /// A new, empty disk takes the place of the old one.
+    /// Replaces the node's disk with an empty one.
     func wipe(_ id: NodeID) throws {
         try FileManager.default.removeItem(atPath: path(id))
         directories.withLock { $0[id] = nil }
@@ -280,14 +279,14 @@ final class QuorumCluster: Sendable {
         return Member(id: id, node: node, witness: witness, server: server, failure: failure)
     }
 
-    /// Has a controller's node answer others.
+    /// Binds a controller to the network.
     func serve(
         _ node: QuorumNode, _ id: NodeID, at listener: Endpoint? = nil
     ) -> PeerNetwork.Listener {
         network.listen(node, at: listener ?? endpoint(id))
     }
 
-    /// The member that leads, once there is one that all of these follow.
+    /// Waits for a leader that all these members follow.
     func leader(of members: [Member]) async throws -> Member {
         try await eventually("a leader of \(members.map(\.id))") {
             let accounts = members.map(\.witness.account)
@@ -302,7 +301,7 @@ struct Unmet: Error, CustomStringConvertible {
     var description: String
 }
 
-/// Waits until `condition` gives something, and fails only when that takes a minute.
+/// Waits up to a minute for `condition` to return a value.
 @discardableResult
 func eventually<Result>(
     _ what: String, _ condition: () async throws -> Result?
@@ -313,5 +312,5 @@ func eventually<Result>(
         if let result = try await condition() { return result }
         try await Task.sleep(for: .milliseconds(5))
     }
-    throw Unmet(description: "waited in vain for \(what)")
+    throw Unmet(description: "timed out waiting for \(what)")
 }

@@ -12,7 +12,7 @@ import Testing
 
 @testable import Quorum
 
-/// Whole nodes with real files and threads, which the simulator of the state machine does not have.
+/// Complete nodes with real files and threads, which the Raft simulator does not cover.
 @Suite(.serialized) struct QuorumNodeTests {
     private func has(_ records: [String], _ members: [Member]) async throws {
         try await eventually("\(records.suffix(3)) everywhere") {
@@ -87,7 +87,7 @@ import Testing
             let first = try await cluster.leader(of: members)
             _ = try await first.propose(["before"])
             try await has(["before"], members)
-            // The leader still reaches the others, but they don't reach it any more.
+            // The leader can reach the others, but they cannot reach it.
             await first.server?.stop()
             let others = members.filter { $0.id != first.id }
             let second = try await cluster.leader(of: others)
@@ -153,7 +153,7 @@ import Testing
 
     // MARK: The disk
 
-    /// A lone voter has nobody to vote for but itself.
+    /// A single voter can only have voted for itself.
     @Test func damagedStateFileOfALoneVoterIsSetAside() async throws {
         try await withCluster(1) { cluster in
             let member = try await cluster.start(1)
@@ -172,7 +172,7 @@ import Testing
                 await again.stop()
                 #expect(try Data(contentsOf: URL(filePath: file + ".damaged")) == bytes)
             }
-            // A crash in the middle of a write leaves a file beside this one, which changes nothing.
+            // A crash during a write leaves a temporary file, which is ignored.
             try good.write(to: URL(filePath: file))
             try Data("{\"leaderEpoch\":".utf8).write(to: URL(filePath: file + ".tmp"))
             let again = try await cluster.start(1)
@@ -196,7 +196,7 @@ import Testing
                 var bytes = good
                 bytes[index] ^= 1
                 try bytes.write(to: URL(filePath: file.path))
-                // A name that nobody knows may hide the checksum, and changes nothing else.
+                // A corrupt field name can hide the checksum, but changes nothing else.
                 if case .state(let found) = try file.read(clusterID: cluster.clusterID) {
                     #expect(found == state, "byte \(index)")
                 }
@@ -278,7 +278,7 @@ import Testing
             let others = members.filter { $0.id != first.id }
             let second = try await cluster.leader(of: others)
             _ = try await second.propose(["after"])
-            try await eventually("the others go on") {
+            try await eventually("the others continue") {
                 others.allSatisfy { $0.witness.account.records.last == "after" } ? true : nil
             }
             for member in members { await member.stop() }
@@ -318,7 +318,7 @@ import Testing
 
             let disk = FaultyDisk()
             members = [try await cluster.start(1, fileSystem: disk)]
-            // The node knows what is committed, and reads it, only once another voter is there.
+            // The node learns the high watermark, and reads the batch, only once another voter is up.
             disk.damagesReads = true
             for id in [2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
             let first = members[0]

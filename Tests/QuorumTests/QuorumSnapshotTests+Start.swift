@@ -9,7 +9,7 @@ import Storage
 import Synchronization
 import Testing
 
-/// What a node makes of the snapshots and the log that it finds when it starts.
+/// Recovery from the snapshots and the log at startup.
 extension QuorumSnapshotTests {
     @Test func controllerWhoseLogIsGoneIsRefused() async throws {
         try await withCluster(1) { cluster in
@@ -19,7 +19,7 @@ extension QuorumSnapshotTests {
             where name != "quorum-state" {
                 try FileManager.default.removeItem(atPath: "\(path)/\(name)")
             }
-            // The first refusal leaves nothing that the next start takes for a new directory.
+            // The first failed start must not make the directory look new.
             for _ in 0..<2 {
                 #expect(
                     try await refusal(cluster)
@@ -28,7 +28,7 @@ extension QuorumSnapshotTests {
         }
     }
 
-    /// A directory with snapshots and a log that was cut, and the records they hold.
+    /// Creates a directory with snapshots and a log whose prefix was deleted; returns their records.
     private func cutLog(_ cluster: QuorumCluster) async throws -> [String] {
         let member = try await cluster.start(1, change: Self.often)
         var records: [String] = []
@@ -38,7 +38,7 @@ extension QuorumSnapshotTests {
         return records
     }
 
-    /// Starts the only controller, which has no leader to refetch from; returns the error that ends it.
+    /// Starts the only controller, which has no leader to refetch from; returns its fatal error.
     private func refusal(_ cluster: QuorumCluster) async throws -> QuorumError? {
         let member = try await cluster.start(1) { options in
             options.bootstrapServers = [cluster.endpoint(1)]
@@ -109,7 +109,7 @@ extension QuorumSnapshotTests {
             _ = try await member.propose(["old"])
             try await has(["old"], [member])
             await member.stop()
-            // The snapshot was fetched, and then the process ended. A partial one lies beside it.
+            // The process stopped after fetching the snapshot, and also left a partial one.
             let id = SnapshotID(endOffset: 5_000, epoch: 1)
             let voters = VoterSet([
                 Voter(

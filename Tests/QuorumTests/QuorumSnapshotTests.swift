@@ -10,15 +10,15 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// Snapshots in a running quorum: taken, fetched, resumed, refused.
+/// Taking, fetching, resuming and rejecting snapshots in a running quorum.
 @Suite(.serialized) struct QuorumSnapshotTests {
-    /// Has a snapshot taken every few batches, and keeps segments as small.
+    /// Takes a snapshot every few batches, with equally small segments.
     static let often: @Sendable (inout QuorumOptions) -> Void = { options in
         options.snapshotBytes = 64 << 10
         options.snapshotInterval = .zero
     }
 
-    /// Appends until `count` snapshots were taken by every one of these, and the log was cut.
+    /// Appends until each member has taken `count` snapshots and advanced its log start offset.
     func fill(
         _ cluster: QuorumCluster, _ leader: Member, until members: [Member],
         records: inout [String], bytes: Int = 4_000
@@ -138,14 +138,14 @@ import Testing
             records.append("after")
             try await has(records, members + comers)
             for member in members + comers { await member.stop() }
-            // What was fetched is enough to start from.
+            // The fetched snapshot is enough for a restart.
             let again = try await startAll(cluster, [1, 3, 4, 101])
             try await has(records, again)
             for member in again { await member.stop() }
         }
     }
 
-    /// Waits until a part of a snapshot is there.
+    /// Waits until a partial snapshot exists.
     func partBytes(_ cluster: QuorumCluster, _ id: NodeID, over least: Int) async throws {
         try await eventually("a partial snapshot") { () -> Bool? in
             let parts = try files(cluster, id).filter { $0.hasSuffix(".part") }
@@ -172,7 +172,7 @@ import Testing
             let late = try await cluster.start(4, fileSystem: disk, change: Self.often)
             try await partBytes(cluster, 4, over: 4_000)
             await member.server?.stop()
-            // The part that was fetched is kept while nobody answers.
+            // The partial snapshot is kept while the leader is unreachable.
             try await partBytes(cluster, 4, over: 4_000)
             #expect(late.witness.account.records == [])
             let server = cluster.serve(member.node, 1)
@@ -215,8 +215,7 @@ import Testing
         }
     }
 
-    /// The records that were to be handed out after the first snapshot are gone when that has been
-    /// loaded.
+    /// The records that follow the first snapshot are gone by the time that it is loaded.
     @Test func aLogReplacedWhileASnapshotLoadsIsHandedOutFromTheNewOne() async throws {
         try await withCluster(1) { cluster in
             let member = try await cluster.start(1, change: Self.often)
@@ -227,7 +226,7 @@ import Testing
             try await has(records, [late])
             await late.stop()
             let last = try #require(try snapshots(cluster, 4).max())
-            // This record is in no snapshot yet, and is handed out before the next snapshot comes.
+            // This record is in no snapshot yet, and is delivered before the next snapshot arrives.
             _ = try await leader.propose(["between"])
             records.append("between")
             let witness = Witness()
@@ -235,7 +234,7 @@ import Testing
             witness.loadGate = gate
             defer { for _ in 1...10 { gate.signal() } }
             late = try await cluster.start(4, witness: witness, change: Self.often)
-            let known = try await eventually("it hears of more") {
+            let known = try await eventually("it fetches more records") {
                 let end = try await late.node.onLoop { $0.highWatermark }
                 return end > last.endOffset ? end : nil
             }
@@ -269,12 +268,12 @@ import Testing
             disk.hold { $0.isSync && $0.path.contains(file) }
             let filler = String(repeating: "x", count: 4_000)
             var records: [String] = []
-            try await eventually("the log's start is noted") {
+            try await eventually("the log's start is checkpointed") {
                 records.append("\(records.count) \(filler)")
                 _ = try await leader.propose([records[records.count - 1]])
                 return disk.heldCount > 0 ? true : nil
             }
-            // The log's start is still being noted.
+            // The log start offset is still being checkpointed.
             _ = try await leader.propose(["meanwhile"])
             records.append("meanwhile")
             try await has(records, [member])
@@ -308,7 +307,7 @@ import Testing
             #expect(member.failure.error.withLock { $0 } == nil)
             #expect(member.witness.account.epochsLed.count == 1)
             disk.fail(nil)
-            // The node tries again by itself.
+            // The node retries automatically.
             try await eventually("a snapshot") {
                 try snapshots(cluster, 1).isEmpty ? nil : true
             }
@@ -326,7 +325,7 @@ import Testing
             let member = try await cluster.start(1, fileSystem: disk, change: Self.often)
             let leader = try await cluster.leader(of: [member])
             let filler = String(repeating: "x", count: 4_000)
-            try await eventually("it can't be noted") {
+            try await eventually("the checkpoint fails") {
                 _ = try? await leader.propose([filler])
                 return disk.failureCount > 0 ? true : nil
             }
@@ -334,14 +333,14 @@ import Testing
             try await eventually("it leads again") {
                 (try? await leader.propose(["after"])).map { _ in true }
             }
-            try await eventually("it goes on") {
+            try await eventually("it continues") {
                 member.witness.account.records.last == "after" ? true : nil
             }
             #expect(member.failure.error.withLock { $0 } == nil)
-            // After a failed sync records may be lost, so the node must not come back.
+            // A failed sync may have lost records, so the node must not rejoin.
             disk.fail { $0.isSync && $0.path.contains(".log") ? EIO : nil }
             _ = try? await leader.propose(["lost"])
-            try await eventually("it gives up") { member.failure.error.withLock { $0 } }
+            try await eventually("the node fails") { member.failure.error.withLock { $0 } }
             #expect(!member.witness.account.epochFell)
             disk.fail(nil)
             await member.stop()

@@ -10,7 +10,7 @@ import Storage
 import Synchronization
 import Testing
 
-/// Voters that come, go, move and lose their disks; leaders that hand over, or are deposed.
+/// Voter changes, address changes, lost disks, leadership transfers and reads.
 @Suite(.serialized) struct QuorumVoterTests {
     private func has(_ records: [String], _ members: [Member]) async throws {
         try await eventually("\(records.suffix(3)) everywhere") {
@@ -101,7 +101,7 @@ import Testing
                     _ = try await leader.add(
                         follower.id, directory: .random(), at: cluster.endpoint(6), within: soon)
                 } == .duplicateVoter)
-            // Nobody with this id follows the log.
+            // No observer has this id.
             #expect(
                 await code {
                     _ = try await leader.add(5, at: cluster.endpoint(5), within: soon)
@@ -111,7 +111,7 @@ import Testing
                     _ = try await leader.add(5, at: Endpoint(host: "", port: 0), within: soon)
                 } == .invalidRequest)
             #expect(await code { _ = try await leader.transfer(to: 9) } == .voterNotFound)
-            // A change that was made, and whose answer was lost, may be asked for again.
+            // A change whose response was lost may be repeated.
             #expect(
                 try await leader.add(
                     follower.id, directory: cluster.directory(of: follower.id),
@@ -136,7 +136,7 @@ import Testing
             let epoch = try #require(second.witness.account.leading)
             _ = try await second.propose(["after"])
             records.append("after")
-            // The removed leader goes on as an observer.
+            // The removed leader continues as an observer.
             try await has(records, members)
             try await voters(rest.map(\.id), known: members)
             #expect(second.witness.account.leading == epoch)
@@ -178,7 +178,7 @@ import Testing
             let back = try await cluster.start(third.id)
             members = [leader, fresh, back]
             leader = try await cluster.leader(of: [leader, back])
-            // The new disk takes the place of the old one, which is named as a problem until then.
+            // The new disk replaces the old one; until then the mismatch is reported as a problem.
             let new = cluster.directory(of: wiped.id)
             let problem = try await eventually("the finding") {
                 try await leader.node.onLoop { $0.problems.first?.text }
@@ -256,8 +256,8 @@ import Testing
             for round in 0..<3 {
                 let chosen = try #require(members.first { $0.id != leader.id })
                 _ = try await leader.propose(["round \(round)"])
-                // The others stand for election soon after the chosen one, in case that has died. On a busy machine one
-                // of them may be first, and hands over in its turn.
+                // The others campaign soon after the chosen voter, in case it has died. On a busy machine one of them
+                // may win, and then transfers the leadership again.
                 leader = try await eventually("\(chosen.id) leads") {
                     let present = try await cluster.leader(of: members)
                     if present.id == chosen.id { return present }
@@ -344,7 +344,7 @@ import Testing
             var members: [Member] = []
             for id in [1, 2, 3] as [NodeID] { members.append(try await cluster.start(id)) }
             let first = try await cluster.leader(of: members)
-            // The others don't reach the leader any more, and it does not know.
+            // The others cannot reach the leader, which has not noticed yet.
             await first.server?.stop()
             let others = members.filter { $0.id != first.id }
             let second = try await cluster.leader(of: others)
@@ -369,7 +369,7 @@ import Testing
         }
     }
 
-    // MARK: What is told
+    // MARK: Inspection
 
     @Test func levelsOfEveryReplicaThatFetchesAreKnown() async throws {
         try await withCluster { cluster in
@@ -446,7 +446,7 @@ import Testing
             let leader = try await cluster.leader(of: [member])
             _ = try await leader.propose(["ours"])
             let broker = try await cluster.start(101, clusterID: "another-cluster-00000000")
-            let error = try await eventually("it gives up") {
+            let error = try await eventually("the node fails") {
                 broker.failure.error.withLock { $0 }
             }
             #expect((error as? QuorumError)?.code == .inconsistentClusterID)

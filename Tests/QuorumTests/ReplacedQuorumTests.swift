@@ -10,7 +10,7 @@ import Testing
 
 @testable import Quorum
 
-/// A broker does not take another metadata log for the one that it has followed.
+/// A broker detects that the metadata log differs from the one that it has followed.
 @Suite(.serialized) struct ReplacedQuorumTests {
     private let committed = ObservedCommit(
         endOffset: 40, epoch: 3,
@@ -120,7 +120,7 @@ import Testing
     }
 
     private func expectRefusal(_ member: Member) async throws {
-        let error = try await eventually("the broker gives up") {
+        let error = try await eventually("the broker fails") {
             member.failure.error.withLock { $0 }
         }
         guard case .replacedQuorum? = error as? QuorumError else {

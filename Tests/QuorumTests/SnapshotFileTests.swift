@@ -7,7 +7,7 @@ import Records
 import Storage
 import Testing
 
-/// Snapshots as files: what is written is read back, and anything else is refused.
+/// Snapshot files round-trip, and malformed ones are rejected.
 @Suite struct SnapshotFileTests {
     private let id = SnapshotID(endOffset: 1_234, epoch: 7)
     private let directories = (1...3).map { UniqueID(high: 1, low: $0) }
@@ -105,7 +105,7 @@ import Testing
             let whole = try bytes(path)
             for length in 0..<whole.count {
                 try put(whole[..<length], at: path)
-                #expect(throws: QuorumError.self, "cut to \(length) bytes") { try read(path) }
+                #expect(throws: QuorumError.self, "truncated to \(length) bytes") { try read(path) }
             }
             try put(whole + [0], at: path)
             #expect(throws: QuorumError.self) { try read(path) }
@@ -124,7 +124,7 @@ import Testing
                 try put(damaged, at: path)
                 do {
                     let records = try read(path)
-                    // The epoch of a batch is outside of its checksum, and nobody relies on it.
+                    // A batch's epoch is outside its checksum, and is unused in snapshots.
                     #expect(records == ["one", "two"], "byte \(index)")
                 } catch {
                     #expect(error is QuorumError)
@@ -152,11 +152,11 @@ import Testing
             let footer = ControlRecord.snapshotFooter
             try file(control(header, at: 0), data("a", at: 1), control(footer, at: 2))
             #expect(try read(path) == ["a"])
-            // A type that a later release may add tells us nothing, and is passed over.
+            // An unknown control record type is skipped.
             try file(
                 control(header, at: 0), control(.other(type: 5), at: 1), control(footer, at: 2))
             #expect(try read(path) == [])
-            // Between data batches a record of an unknown type could mean anything, and is refused.
+            // Between data batches, an unknown control record is rejected.
             try file(
                 control(header, at: 0), data("a", at: 1), control(.other(type: 5), at: 2),
                 control(footer, at: 3))
@@ -224,7 +224,7 @@ import Testing
             for replacement in [0, 1, 0x7F, 0x80, 0xFF] as [UInt8] {
                 var garbled = value
                 garbled[index] = replacement
-                // The reader must neither crash nor take memory for lengths that are wrong.
+                // Invalid lengths must cause neither a crash nor a large allocation.
                 _ = try? ControlRecord(key: record.key, value: ByteBuffer(bytes: garbled))
             }
         }
@@ -273,7 +273,7 @@ import Testing
                 }
             }
             #expect(types == ["snapshotHeader", "voters", "a", "b", "snapshotFooter"])
-            // Of a file that was cut off the reader shows what is there, and then says so.
+            // For a truncated file, the reader returns the intact records and then throws.
             let whole = try bytes(path)
             try put(whole.dropLast(3), at: path)
             reader = try MetadataLogReader(path: path)

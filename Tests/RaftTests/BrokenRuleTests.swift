@@ -4,8 +4,7 @@
     import SimulationSupport
     import Testing
 
-    /// The simulator must notice, within a bounded number of seeds, when any rule is broken that can be
-    /// switched off.
+    /// The simulator must detect every `BrokenRule` within a bounded number of seeds.
     @Suite(.serialized) struct BrokenRuleTests {
         private static let limit: UInt64 = 600
         /// For the rules that take many seeds to find.
@@ -21,10 +20,10 @@
             #expect(seed != nil, "\(rule) is not found in \(Self.limit) seeds")
         }
 
-        /// Tells whether the faults are heavy enough to bring out the harm that a broken rule does.
+        /// Reports whether the faults are heavy enough to expose the consequences of a broken rule.
         ///
-        /// Harm is lost or differing records or a stale read, not just a step that must not be taken.
-        /// It only prints, so it runs only if `HARM=1` asks for it.
+        /// Consequences are lost or differing records or a stale read, not only a forbidden step. It only prints, and
+        /// runs only with `HARM=1`.
         @Test(
             .enabled(if: ProcessInfo.processInfo.environment["HARM"] != nil),
             arguments: BrokenRule.allCases)

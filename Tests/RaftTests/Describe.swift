@@ -1,7 +1,7 @@
 import Essentials
 import Raft
 
-/// Messages and effects as scenario files show them.
+/// Formats messages and effects for scenario files.
 enum Describe {
     static func packet(_ packet: Packet) -> String {
         let link = "\(packet.from)->\(packet.to)"
@@ -79,7 +79,7 @@ enum Describe {
         offset.map { "\($0)" } ?? "?"
     }
 
-    /// What a step did besides sending; `nil` for an effect that the scenario shows as a message.
+    /// Describes an effect; `nil` if the scenario shows it as a message.
     static func effect(_ effect: RaftEffect) -> String? {
         switch effect {
         case .persistElectionState(let state, _):
@@ -98,9 +98,9 @@ enum Describe {
         case .loadSnapshot(let id): "loads snapshot \(id)"
         case .advanceLogStart(let id): "removes what is before \(id)"
         case .appendSnapshotChunk(let id, let position, let isLast):
-            "writes snapshot \(id) from \(position)" + (isLast ? ", the last piece" : "")
+            "writes snapshot \(id) from \(position)" + (isLast ? ", the last chunk" : "")
         case .discardSnapshotDownload: "discards a partial snapshot"
-        case .votersChanged(let set): "goes by \(Self.voters(set))"
+        case .votersChanged(let set): "adopts \(Self.voters(set))"
         case .readConfirmed: "confirms a read"
         case .readRefused: "refuses a read"
         case .transferred(_, let outcome): "transfer: \(transfer(outcome))"
@@ -109,7 +109,7 @@ enum Describe {
             leader.map { "follows \($0) in epoch \(epoch)" } ?? "knows no leader in epoch \(epoch)"
         case .startedLeading(let epoch): "started leading epoch \(epoch)"
         case .stoppedLeading(let epoch): "stopped leading epoch \(epoch)"
-        case .recovered: "has again what it may have lost"
+        case .recovered: "has recovered its lost state"
         case .halt(let reason): "halts: \(reason)"
         }
     }

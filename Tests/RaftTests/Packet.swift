@@ -1,7 +1,7 @@
 import Essentials
 import Raft
 
-/// A message on its way, and the run of the process that it belongs to.
+/// A message in flight.
 struct Packet: Hashable, Sendable {
     enum Content: Hashable, Sendable {
         case request(RaftRequest, RequestID)
@@ -19,12 +19,12 @@ struct Packet: Hashable, Sendable {
 
     var from: NodeID
     var to: NodeID
-    /// Which run of the requesting process this belongs to: connections die with a process.
+    /// The incarnation of the requesting process; connections die with a process.
     var run: Int
     var content: Content
 }
 
-/// What a replica did that its messages do not show.
+/// A replica's action that its messages do not show.
 enum ReplicaEvent {
     case appended(Offset, Entry, previousEpoch: LeaderEpoch?)
     case proposedVoters(VoterSet, offset: Offset, VoterContext)
@@ -40,7 +40,7 @@ enum ReplicaEvent {
     case broke(String)
 }
 
-/// What a leader's log held when it proposed another voter set.
+/// The state of a leader's log when it proposed a voter change.
 struct VoterContext {
     var epoch: LeaderEpoch
     var previous: VoterSet?

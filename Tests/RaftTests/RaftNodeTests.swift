@@ -2,7 +2,7 @@ import Essentials
 import Raft
 import Testing
 
-/// Rules that a single replica shows, without a quorum around it.
+/// Tests of a single replica, without a quorum.
 struct RaftNodeTests {
     private static let directories = (1...4 as ClosedRange<UInt64>).map {
         DirectoryID(high: 7, low: $0)
@@ -89,7 +89,7 @@ struct RaftNodeTests {
         let keys = (1...3).map { ReplicaKey(id: NodeID($0)) }
         var node = try start(keys[0], voters: keys, log: log([1, 4]))
         #expect(node.election.epoch == 4)
-        // It can't know whom it voted for in epoch 4, so nobody gets its vote there.
+        // Its vote in epoch 4 is unknown, so it grants none there.
         let request = VoteRequest(
             candidate: keys[1], epoch: 4, lastEpoch: 4, endOffset: 9, isPreVote: false,
             voter: ReplicaKey(id: 1))
@@ -155,7 +155,7 @@ struct RaftNodeTests {
         #expect(node.election.epoch == 5)
         _ = node.step(vote(most), now: .zero)
         #expect(node.election.epoch == most)
-        // A new replica has no epoch to compare with, and follows the others into any.
+        // A new replica accepts any epoch.
         var new = try start(keys[0], voters: keys)
         _ = new.step(vote(most.next), now: .zero)
         #expect(new.election.epoch == most.next)
@@ -173,7 +173,7 @@ struct RaftNodeTests {
                 .request(.vote(request), token: RequestToken(rawValue: number)), now: .zero)
             for case .refuse in effects { refused += 1 }
             for case .answer in effects {
-                Issue.record("an answer left before the vote is durable")
+                Issue.record("a response was sent before the vote was durable")
             }
         }
         #expect(refused == 2_000 - RaftConfig().maxHeldAnswers)

@@ -39,7 +39,7 @@ struct ReadTests {
         let asked = questions(replica.step(.read(token(1))))
         #expect(asked.keys.sorted() == [2, 3, 4, 5])
         #expect(!(try confirm(asked[2], &replica)).contains(.readConfirmed(token(1))))
-        // One voter's answer counts once.
+        // Each voter's response counts once.
         #expect(!(try confirm(asked[2], &replica)).contains(.readConfirmed(token(1))))
         #expect(try confirm(asked[5], &replica).contains(.readConfirmed(token(1))))
     }
@@ -65,7 +65,7 @@ struct ReadTests {
     @Test func readsThatNobodyAnswersAreRefusedInTheEnd() throws {
         var replica = try leader(1, 2, 3)
         replica.step(.read(token(1)))
-        // The others go on fetching, so that the leader stays in office.
+        // The others keep fetching, so that the leader does not resign.
         for _ in 0..<2 {
             replica.pass(replica.node.config.fetchTimeout)
             for id in [2, 3] as [Int32] { replica.fetch(by: Replica.key(id), at: 1) }
@@ -122,7 +122,7 @@ struct ReadTests {
         let token = replica.newToken()
         let effects = replica.step(.request(.beginQuorumEpoch(begin), token: token))
         #expect(effects.contains(.refuse(token)))
-        // It learns all the same who leads.
+        // It still learns the leader.
         #expect(replica.node.leader == 1)
     }
 

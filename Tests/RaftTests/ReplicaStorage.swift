@@ -1,7 +1,7 @@
 import Essentials
 import Raft
 
-/// A record as tests know it: two that are equal in everything are one record.
+/// A simulated record; equal values are the same record.
 struct Entry: Hashable, Sendable {
     var epoch: LeaderEpoch
     /// Unique to one append by one leader.
@@ -21,30 +21,28 @@ struct Entry: Hashable, Sendable {
     static let initialState: UInt64 = 0xCBF2_9CE4_8422_2325
 }
 
-/// A snapshot as tests know it: the state after the records before its end.
+/// A simulated snapshot: the state after the records below its end.
 struct SnapshotFile: Hashable, Sendable {
     var id: SnapshotID
     var state: UInt64
     var voters: VoterSet?
-    /// How many bytes it pretends to have.
+    /// The simulated size in bytes.
     var size: Int64
     /// Copies of one file have the same number; two replicas' own snapshots never do.
     var file: UInt64
 }
 
-/// What a replica keeps when its process ends: its log, snapshots and vote.
-///
-/// A model of what Raft asks of a driver, with records in place of files.
+/// An in-memory model of a replica's persistent state: its log, snapshots and vote.
 struct ReplicaStorage {
     var directory: DirectoryID
     /// The voters that the directory was formatted with; `nil` for a replica that joins later.
     var bootstrapVoters: VoterSet?
     var election: ElectionState?
-    /// Where the log ended when something was last acknowledged.
+    /// The last acknowledged log end.
     var acknowledged: EpochEnd?
-    /// The snapshots that are whole and durable, the oldest first.
+    /// The complete, durable snapshots, oldest first.
     private(set) var snapshots: [SnapshotFile] = []
-    /// Where the log's files start; until it restarts, the replica may take a later offset for the start.
+    /// The start of the log's files; the running replica's log start offset may be higher.
     private(set) var startOffset = 0
     private(set) var epochBeforeStart = LeaderEpoch.none
     private(set) var entries: [Entry] = []
@@ -68,12 +66,12 @@ struct ReplicaStorage {
         contains(offset) ? entries[offset - startOffset] : nil
     }
 
-    /// The epoch of the record before `offset`, as far as the log tells.
+    /// The epoch of the record before `offset`, if the log has it.
     func epoch(before offset: Int) -> LeaderEpoch? {
         offset == startOffset ? epochBeforeStart : entry(at: offset - 1)?.epoch
     }
 
-    /// The newest voter set of log, snapshots and format: the one in force.
+    /// The current voter set, from the log, the snapshots or formatting.
     var votersInForce: VoterSet? {
         voterRecords.last?.voters ?? snapshots.last?.voters ?? bootstrapVoters
     }
@@ -120,7 +118,7 @@ struct ReplicaStorage {
         epochBeforeStart = epoch
     }
 
-    /// Whether a process that starts can tell the epoch before the log's start.
+    /// Whether the epoch before the log start is known after a restart.
     var knowsEpochBeforeStart: Bool {
         startOffset == 0 || snapshots.contains { $0.id.endOffset == Offset(Int64(startOffset)) }
     }
@@ -135,7 +133,7 @@ struct ReplicaStorage {
         for entry in entries { append(entry) }
     }
 
-    /// How many entries may vanish with power: whole batches only, as recovery drops torn ones.
+    /// Simulates a power loss; only whole batches survive, because recovery drops torn ones.
     mutating func losePower(keeping survivors: Int) {
         var end = durableEnd + survivors
         while end > durableEnd, end < endOffset, let next = entry(at: end),
@@ -152,7 +150,7 @@ struct ReplicaStorage {
             epoch: epoch(before: durableEnd) ?? .none, endOffset: Offset(Int64(durableEnd)))
     }
 
-    /// Whether the disk holds everything that the replica must not forget.
+    /// Whether the disk has lost no durable state.
     var isIntact: Bool {
         guard election?.past == .known else { return false }
         guard let acknowledged else { return true }
@@ -160,7 +158,7 @@ struct ReplicaStorage {
             >= (acknowledged.epoch, Int(acknowledged.endOffset.rawValue))
     }
 
-    /// Whole batches vanish from the end of the log though they were durable.
+    /// Removes whole batches from the tail, even if they were durable.
     mutating func loseTail(from offset: Int) {
         var end = max(
             offset, startOffset, snapshots.last.map { Int($0.id.endOffset.rawValue) } ?? 0)
@@ -168,7 +166,7 @@ struct ReplicaStorage {
         if end < endOffset { truncate(to: end) }
     }
 
-    // MARK: - As a driver finds it
+    // MARK: - Loading
 
     var logState: LogState? {
         var epochs: [EpochStart] = []

@@ -1,9 +1,9 @@
 import Essentials
 import Raft
 
-/// What must hold of a replica after each of its steps.
+/// The invariants checked after each step of a replica.
 extension SafetyChecker {
-    /// A fetch of its own epoch reached a replica.
+    /// Records that a leader received a fetch in its own epoch.
     mutating func fetched(from leader: NodeID, by replica: ReplicaKey, now: MonotonicTime) {
         contacts[leader, default: [:]][replica] = now
     }
@@ -12,7 +12,7 @@ extension SafetyChecker {
         _ replica: SimulatedReplica, all: [SimulatedReplica], now: MonotonicTime
     ) {
         guard let node = replica.node else { return }
-        if let reason = node.halted { fail("halt: \(replica.id) gives up: \(reason)") }
+        if let reason = node.halted { fail("halt: \(replica.id) halts: \(reason)") }
         if let leader = node.leader {
             if let other = leaders[node.election.epoch], other != leader {
                 fail("R1: epoch \(node.election.epoch) is led by \(other) and \(leader)")
@@ -26,7 +26,7 @@ extension SafetyChecker {
         }
     }
 
-    /// What the replica believes of its log is what its disk holds.
+    /// The replica's `LogState` matches its disk.
     private mutating func checkDiskAgrees(_ replica: SimulatedReplica, _ node: RaftNode) {
         let disk = replica.disk
         let epochBefore = disk.epoch(before: replica.logStart)
@@ -38,7 +38,7 @@ extension SafetyChecker {
             fail("R21: \(replica.id) takes its log for \(node.log), it ends at \(disk.endOffset)")
         }
         if node.voters.current != disk.votersInForce {
-            fail("R15: \(replica.id) goes by other voters than its log holds")
+            fail("R15: \(replica.id) uses a voter set that differs from its log's")
         }
         if replica.config.isDurable, node.log.durableEnd > Offset(Int64(disk.durableEnd)) {
             fail("R9: \(replica.id) takes \(node.log.durableEnd) for durable")

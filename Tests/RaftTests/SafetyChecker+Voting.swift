@@ -3,7 +3,7 @@ import Raft
 
 /// Votes, epochs and voter sets.
 extension SafetyChecker {
-    /// What leaves a replica must follow from what is on its disk.
+    /// Every message that a replica sends must be backed by its durable state.
     mutating func left(_ packet: Packet, by replica: SimulatedReplica) {
         let disk = replica.disk
         let durable = disk.election ?? .initial
@@ -29,7 +29,7 @@ extension SafetyChecker {
         // The process that sent this may have died since.
         let voters = replica.node.map(\.voters.current) ?? replica.disk.votersInForce
         if voters?.isVoter(replica.key) != true, isRemovalCommitted(replica) {
-            fail("R17: \(replica.id), which is no voter, asks for votes in \(vote.epoch)")
+            fail("R17: \(replica.id), which is not a voter, requests votes in \(vote.epoch)")
         }
         guard !vote.isPreVote else { return }
         voted(replica.key, for: vote.candidate, in: vote.epoch, durable)
@@ -42,16 +42,16 @@ extension SafetyChecker {
         }
     }
 
-    /// Whether a replica that its log does not call a voter can know that it was removed for good.
+    /// Whether a replica outside its voter set can know that its removal is committed.
     ///
-    /// Until then it may be the only replica that can lead, as the others lack the record.
+    /// Until then it may be the only replica that can lead, because the others lack the record.
     private func isRemovalCommitted(_ replica: SimulatedReplica) -> Bool {
         guard let node = replica.node else { return false }
         let isKnown = node.highWatermark ?? 0 > node.voters.currentOffset ?? 0
         return isKnown || node.voters.previous?.isVoter(replica.key) != true
     }
 
-    /// A vote that was granted, by a response that leaves.
+    /// Checks a vote response that is being sent.
     mutating func answered(
         _ request: VoteRequest, by voter: SimulatedReplica, _ response: VoteResponse,
         all: [SimulatedReplica]
@@ -72,7 +72,7 @@ extension SafetyChecker {
         }
     }
 
-    /// A voter whose disk was emptied elects nobody while a majority of the voters has its past.
+    /// A wiped voter grants no vote while a majority of the voters is intact.
     private mutating func checkPast(
         _ request: VoteRequest, of voter: SimulatedReplica, _ all: [SimulatedReplica]
     ) {
@@ -87,8 +87,7 @@ extension SafetyChecker {
         }
     }
 
-    /// A fetch is answered with records only by the leader of the epoch that it was sent in: what a fetch
-    /// says of its sender's log may no longer be true in another epoch.
+    /// Only the leader of a fetch's epoch may serve it records: in another epoch, the fetch's offset may be stale.
     mutating func answered(
         _ request: FetchRequest, by leader: NodeID, _ response: FetchResponse
     ) {
@@ -142,7 +141,7 @@ extension SafetyChecker {
         }
     }
 
-    /// The replica's disk is emptied: nothing that it acknowledged or voted binds it any more.
+    /// Forgets the acknowledgements and votes of a replica whose disk was wiped.
     mutating func forget(_ replica: SimulatedReplica) {
         graveyard[replica.key] = replica.disk
         epochsShown[replica.key] = nil

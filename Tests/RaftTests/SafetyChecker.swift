@@ -1,11 +1,11 @@
 import Essentials
 import Raft
 
-/// Watches a whole quorum, sees what no single replica can, and notes every rule that is broken.
+/// Checks the invariants across the whole quorum, and records every violation.
 struct SafetyChecker {
     private(set) var violations: [String] = []
     let config: RaftConfig
-    /// Whether to overlook steps that must not be taken, and to note only the harm that comes of them.
+    /// Whether to ignore forbidden steps, and report only their consequences.
     var judgesHarmOnly = false
     private static let harm = [
         "R1:", "R5:", "R6:", "R7:", "R10:", "R20:", "R22:", "read:", "halt:",
@@ -18,9 +18,9 @@ struct SafetyChecker {
     /// The voters records among the committed ones.
     var committedVoters: [(offset: Int, voters: VoterSet)] = []
     let bootstrapVoters: VoterSet
-    /// Every voter set that a leader wrote, since any of them may still come into force.
+    /// Every voter set that a leader wrote, since any of them may still take effect.
     var proposedVoters: [(offset: Int, voters: VoterSet)] = []
-    /// The last contents of disks that were taken out: what they held was acknowledged.
+    /// The last contents of removed disks, whose records were acknowledged.
     var graveyard: [ReplicaKey: ReplicaStorage] = [:]
     var epochsLed = 0
     var snapshotsLoaded = 0
@@ -51,7 +51,7 @@ struct SafetyChecker {
         var epoch: LeaderEpoch
     }
 
-    /// One run of one replica's process.
+    /// One incarnation of a replica's process.
     struct Run: Hashable {
         var replica: ReplicaKey
         var run: Int
@@ -62,7 +62,7 @@ struct SafetyChecker {
         var token: RequestToken
     }
 
-    /// What a run of a process has done as a leader.
+    /// An incarnation's history as leader.
     struct Leadership {
         var highWatermark: Offset?
         var votersSince = MonotonicTime.zero
@@ -90,14 +90,14 @@ struct SafetyChecker {
         committedVoters.last { $0.offset < count }?.voters ?? bootstrapVoters
     }
 
-    /// Every voter set that is in force somewhere, or may come into force.
+    /// Every voter set that is or may come into effect on some replica.
     var possibleVoters: [VoterSet] {
         let last = committedVoters.last
         return [last?.voters ?? bootstrapVoters]
             + proposedVoters.filter { $0.offset > last?.offset ?? -1 }.map(\.voters)
     }
 
-    // MARK: - What happens to logs and state machines
+    // MARK: - Logs and state machines
 
     mutating func note(_ event: ReplicaEvent, of replica: SimulatedReplica) {
         let id = replica.id
@@ -215,7 +215,7 @@ struct SafetyChecker {
 
     // MARK: - Reads
 
-    /// A client begins to read: it must see everything that anyone has committed by now.
+    /// Starts a client call; a read must see everything committed by now.
     mutating func began(_ token: RequestToken, isRead: Bool, on replica: SimulatedReplica) {
         let call = ClientCall(run: run(of: replica), token: token)
         openCalls.insert(call)

@@ -1,32 +1,30 @@
 import Essentials
 import Raft
 
-/// Runs the commands of a scenario file on a small quorum, one at a time, and tells what happened.
+/// Runs the commands of a scenario file on a small quorum, and returns their output.
 ///
-/// - `quorum voters=1,2,3 [observers=4] [joining=5] [logs=1:1,1,4;2:1,1] [epoch=7] [batches=1]
-///   [bytes=25] [piece=10] [format]`: starts it; `observers` are brokers, `joining` controllers that
-///   know no voters; `logs` gives the epochs of the records that replicas hold at first, `epoch` the
-///   epoch they are in, `batches` how many a fetch answers, `bytes` how large snapshots are and
-///   `piece` how much of one an answer holds. With `format` the voters are in no log yet. Random
-///   numbers follow from the replica's id.
-/// - `timer N`: the clock moves to replica N's next deadline, and N notices.
-/// - `time 2s`: the clock moves; nobody notices until the next input.
-/// - `deliver [1->2] [drop|repeat|fail]`: delivers what is on its way, or that part of it, in
-///   order; what is sent in answer stays on its way.
-/// - `settle`: delivers and completes everything until nothing is left to do.
-/// - `elect N`: timer and settle until N leads; only what replicas do is told, not what they say.
-/// - `run 5s`: as many timers, each with all that follows from it, as fit into that time, told in the same way.
+/// - `quorum voters=1,2,3 [observers=4] [joining=5] [logs=1:1,1,4;2:1,1] [epoch=7] [batches=1] [bytes=25] [piece=10]
+///   [format]`: starts it. `observers` are brokers, and `joining` controllers without a voter set. `logs` gives the
+///   epochs of the initial records, `epoch` the initial epoch, `batches` the batches per fetch response, `bytes` the
+///   snapshot size and `piece` the chunk size. With `format` the voters are in no log yet. Each replica's id seeds its
+///   random numbers.
+/// - `timer N`: advances the clock to replica N's next deadline, and steps N.
+/// - `time 2s`: advances the clock without stepping any replica.
+/// - `deliver [1->2] [drop|repeat|fail]`: delivers the messages in flight, or those on one link, in order; their
+///   responses stay in flight.
+/// - `settle`: delivers and completes everything until the quorum is idle.
+/// - `elect N`: repeats timer and settle until N leads; prints effects but not messages.
+/// - `run 5s`: fires and settles all timers within that time; prints effects but not messages.
 /// - `persist N`, `flush N`: completes the writes of the election state, or of the log.
-/// - `propose N COUNT`, `resign N`, `lost N PEER`: N appends, steps down, loses a connection.
-/// - `snapshot N`: N takes a snapshot; `install N [fail|crash]`: the one it fetched is durable, or
-///   turns out to be bad, or is durable and the process dies before it goes on.
+/// - `propose N COUNT`, `resign N`, `lost N PEER`: N appends, resigns, or loses a connection.
+/// - `snapshot N`: N takes a snapshot. `install N [fail|crash]`: the fetched snapshot becomes durable, fails
+///   verification, or becomes durable just before a crash.
 /// - `add N M`, `remove N M`, `update N M PORT`: N changes the voters; `read N`, `transfer N [M]`.
-/// - `kill N`, `power-off N`, `wipe N`, `start N`: the process ends, the machine loses what was not
-///   synced, or gets another disk, the process starts. `crash N COUNT`: the process ends after so
-///   many effects of its next step.
-/// - `format N`: N's disk is emptied and formatted with the ids that it had; `waive N`: and somebody says
-///   that what it held is lost for good. `lose N COUNT`: the last records vanish from N's disk.
-/// - `cut N...`, `heal`: what these replicas send and what is sent to them is lost.
+/// - `kill N`, `power-off N`, `wipe N`, `start N`: kills the process, loses unsynced data, replaces the disk, or starts
+///   the process. `crash N COUNT`: kills it after COUNT effects of its next step.
+/// - `format N`: wipes N's disk and formats it with its old ids. `waive N`: also enables unsafe recovery. `lose N
+///   COUNT`: removes the last records from N's disk.
+/// - `cut N...`, `heal`: drops all messages from and to these replicas, or stops doing so.
 /// - `status [N...]`, `log [N...]`, `voters [N...]`.
 final class ScenarioRunner {
     private var replicas: [NodeID: SimulatedReplica] = [:]
@@ -38,7 +36,7 @@ final class ScenarioRunner {
     private var starts: UInt64 = 0
     private var isQuiet = false
     private var snapshotBytes: Int64 = 25
-    /// How many lines may come of one command before something is wrong.
+    /// The step limit per command, which detects livelocks.
     private let maxSteps = 2_000
 
     private var ids: [NodeID] { replicas.keys.sorted() }
@@ -345,9 +343,9 @@ final class ScenarioRunner {
         output.append("does not come to rest")
     }
 
-    // MARK: - Telling
+    // MARK: - Output
 
-    /// Notes what the last step did, and takes what it sent.
+    /// Prints the last step's effects, and collects its messages.
     private func report(_ replica: SimulatedReplica) {
         for effect in replica.effectsOfLastStep {
             if isQuiet, case .refuse = effect { continue }

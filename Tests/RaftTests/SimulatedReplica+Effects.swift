@@ -1,7 +1,7 @@
 import Essentials
 import Raft
 
-/// What a driver does with the effects of a step.
+/// The simulated driver's handling of effects.
 extension SimulatedReplica {
     func perform(_ effect: RaftEffect, _ payload: Packet.Payload) {
         switch effect {
@@ -94,7 +94,7 @@ extension SimulatedReplica {
             highWatermark: leader?.highWatermark, epochStart: leader?.epochStart ?? offset)
     }
 
-    // MARK: - Answers from the disk
+    // MARK: - Serving from disk
 
     /// Whole batches from the disk, as a driver would read them.
     private func answerFetch(_ token: RequestToken, _ answer: FetchAnswer) {
@@ -173,10 +173,10 @@ extension SimulatedReplica {
         var current =
             download ?? Download(id: id, end: 0, snapshot: snapshot, isTorn: false)
         if current.id != id || position != current.end {
-            // These are pieces of two snapshots, or one is missing: the checksums will tell.
+            // The chunks are from two snapshots, or one is missing; verification will fail.
             current.isTorn = true
         } else if current.snapshot.file != snapshot.file {
-            // These are pieces of two replicas' files of one snapshot, which no checksum would tell.
+            // The chunks are from two replicas' copies of one snapshot, which no checksum would detect.
             note(.broke("R21: mixes the pieces of two files of \(id)"))
         }
         current.end = position + count

@@ -1,7 +1,7 @@
 import Essentials
 import Raft
 
-/// A driver around one `RaftNode`, with a disk in memory that can lose what was not synced.
+/// A driver for one `RaftNode`, with an in-memory disk that can lose unsynced data.
 final class SimulatedReplica {
     struct PendingAnswer {
         var to: NodeID
@@ -9,11 +9,11 @@ final class SimulatedReplica {
         var id: RequestID
     }
 
-    /// A file that is on its way to the disk.
+    /// A snapshot write in progress.
     struct SnapshotWrite {
         var snapshot: SnapshotFile
         var isDownload: Bool
-        /// A download whose pieces do not fit together, as its checksums will tell.
+        /// Whether the chunks are inconsistent, so that verification fails.
         var isTorn = false
     }
 
@@ -35,7 +35,7 @@ final class SimulatedReplica {
     private(set) var run = 0
     private(set) var outbox: [Packet] = []
     private(set) var events: [ReplicaEvent] = []
-    /// Writes of the election state that were asked for and are not durable yet.
+    /// Pending writes of the election state.
     private(set) var electionWrites: [(state: ElectionState, write: UInt64)] = []
     private(set) var answers: [RequestToken: PendingAnswer] = [:]
     private(set) var effectsOfLastStep: [RaftEffect] = []
@@ -53,11 +53,11 @@ final class SimulatedReplica {
     /// Where the log counts as starting, and whether the epoch before that is known.
     var logStart = 0
     var knowsEpochBeforeStart = true
-    /// Whether the disk can't be read just now.
+    /// Decides whether a disk read fails.
     var readFails: () -> Bool = { false }
-    /// Batches a fetch answer holds at most.
+    /// The most batches in a fetch response.
     var maxBatchesPerFetch = 8
-    /// Bytes a piece of a snapshot holds at most.
+    /// The most bytes in a snapshot chunk.
     var maxPiece: Int64 = 10
     /// The process dies after so many effects of the next step.
     var effectsUntilCrash: Int?
@@ -114,7 +114,7 @@ final class SimulatedReplica {
         step(.timePassed, now: now)
     }
 
-    /// Others may rely on what they are told of the durable log, so its end is noted.
+    /// Checkpoints the durable log end, which peers may now rely on.
     func noteAcknowledged() {
         if config.isDurable, node?.lostEnd == nil { disk.acknowledged = disk.durable }
     }
@@ -143,8 +143,7 @@ final class SimulatedReplica {
         effectsOfLastStep = []
     }
 
-    /// The machine dies: of what was not synced, `survivors` entries happen to be on disk, and
-    /// perhaps the election state that was being written.
+    /// Simulates a power loss: `survivors` unsynced entries remain, and perhaps the pending election state.
     func losePower(survivors: Int, electionSurvives: Bool) {
         if electionSurvives, let pending = electionWrites.last { disk.election = pending.state }
         disk.losePower(keeping: survivors)
@@ -240,7 +239,7 @@ final class SimulatedReplica {
 
     // MARK: - Snapshots
 
-    /// Begins to write what the replica thinks is committed; false if there is nothing new to write.
+    /// Starts a snapshot of the committed records; returns `false` if there is nothing new.
     func beginSnapshot(size: Int64) -> Bool {
         guard let node, let id = node.nextSnapshot,
             !snapshotWrites.contains(where: { !$0.isDownload })
@@ -261,10 +260,10 @@ final class SimulatedReplica {
         return true
     }
 
-    /// The oldest file that was being written is durable under its name, or turns out to be bad.
+    /// Completes the oldest snapshot write.
     ///
-    /// - Parameter fails: The disk or the file is bad.
-    /// - Parameter crashes: The process dies before it can go on.
+    /// - Parameter fails: The write or the verification fails.
+    /// - Parameter crashes: The process dies right afterwards.
     func completeSnapshotWrite(fails: Bool, crashes: Bool = false, now: MonotonicTime) {
         guard !snapshotWrites.isEmpty else { return }
         let write = snapshotWrites.removeFirst()
@@ -294,7 +293,7 @@ final class SimulatedReplica {
         effectsOfLastStep = effects
         for (index, effect) in effects.enumerated() {
             if let limit = effectsUntilCrash, index >= limit {
-                // What was sent before is on its way.
+                // Messages sent before the crash stay in flight.
                 let sent = outbox
                 kill()
                 outbox = sent

@@ -1,13 +1,13 @@
 import Essentials
 import Raft
 
-/// The faults, and how they end.
+/// Fault injection and recovery.
 extension Simulator {
     func injectFault() {
         guard let id = ids.randomElement(using: &generator), let replica = replicas[id] else {
             return
         }
-        // A fault does most harm to the leader, so that is chosen more often.
+        // Faults on the leader matter most, so it is chosen more often.
         let leader = ids.first { replicas[$0]?.node?.leader == $0 }
         let victim = chance(0.4) ? replicas[leader ?? id] ?? replica : replica
         if chance(plan.wipeRate) {
@@ -90,7 +90,7 @@ extension Simulator {
         comeBack(replica)
     }
 
-    /// Starts a replica again that is down, after some time.
+    /// Restarts a stopped replica after a delay.
     func comeBack(_ replica: SimulatedReplica) {
         guard starting.insert(replica.id).inserted else { return }
         pausedUntil[replica.id] = nil
@@ -103,7 +103,7 @@ extension Simulator {
             after: .milliseconds(Int.random(in: 5...4_000, using: &generator)))
     }
 
-    // MARK: - Disks that are gone for good
+    // MARK: - Permanent disk loss
 
     /// Puts an empty disk in the place of the replica's, if enough voters keep theirs.
     private func wipe(_ replica: SimulatedReplica) {
@@ -116,10 +116,10 @@ extension Simulator {
         comeBack(replica)
     }
 
-    /// Empties the replica's disk and formats it with the ids that it had, if enough voters keep theirs.
+    /// Wipes the replica's disk and formats it with its old ids, if enough voters keep theirs.
     ///
-    /// That takes longer than a leader stays in office without a majority. A disk that was formatted for
-    /// a quorum of one would begin another one.
+    /// That takes longer than the check-quorum timeout. A disk formatted for a single-voter quorum would start a new
+    /// cluster.
     private func formatAnew(_ replica: SimulatedReplica) {
         guard replica.config.isDurable, replica.disk.bootstrapVoters?.count != 1,
             possibleVoters.allSatisfy({ survives($0, without: replica.id) })
@@ -136,7 +136,7 @@ extension Simulator {
         schedule(.start(replica.id), after: time)
     }
 
-    /// Records vanish that the replica has acknowledged, if enough voters keep theirs.
+    /// Removes acknowledged records, if enough voters keep theirs.
     private func loseTail(of replica: SimulatedReplica) {
         guard replica.isUp, replica.config.isDurable,
             possibleVoters.allSatisfy({ survives($0, without: replica.id) })
@@ -155,7 +155,7 @@ extension Simulator {
             + ids.compactMap { replicas[$0]?.disk.votersInForce }
     }
 
-    /// Whether a majority of these voters still has its disks, with all that it must not forget.
+    /// Whether a majority of these voters still has intact disks.
     func survives(_ voters: VoterSet, without lost: NodeID? = nil) -> Bool {
         let left = voters.voters.count { voter in
             guard voter.id != lost, let replica = replicas[voter.id] else { return false }

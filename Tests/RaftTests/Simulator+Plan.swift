@@ -2,7 +2,7 @@ import Essentials
 import Raft
 
 extension Simulator {
-    /// What the seed decides before anything runs.
+    /// The parameters of a run, derived from its seed.
     struct Plan {
         /// The kind of fault that a run has most of; the others happen as well, but less often.
         enum Focus: CaseIterable {
@@ -29,7 +29,7 @@ extension Simulator {
         var meanTimeBetweenReads: Duration
         var slowDiskRate: Double
         var wipeRate: Double
-        /// How many faults are about what a disk has forgotten.
+        /// The share of faults that lose disk state.
         var lossRate: Double
         var badFileRate: Double
         var snapshotSize: Int64

@@ -1,7 +1,7 @@
 import Essentials
 import Raft
 
-/// What clients and operators want, faults or not.
+/// The client and operator workload.
 extension Simulator {
     /// The replicas that run and believe that they lead.
     private var leading: [SimulatedReplica] {
@@ -73,7 +73,7 @@ extension Simulator {
         carryOut(replica.id)
     }
 
-    /// Reads, or now and then hands over the leadership, with or without success.
+    /// Starts a read or, occasionally, a leadership transfer.
     func callLeader() {
         guard let any = ids.randomElement(using: &generator).flatMap({ replicas[$0] }) else {
             return
@@ -105,7 +105,7 @@ extension Simulator {
         for id in ids { start(id) }
     }
 
-    /// After healing, all replicas follow one leader, and what clients want is done.
+    /// After healing, all replicas must follow one leader, and client operations must complete.
     func demandProgress() {
         wait(seconds: 40) { self.disagreement }
         guard checker.violations.isEmpty,
@@ -138,7 +138,7 @@ extension Simulator {
         carryOut(leader.id)
     }
 
-    /// Asks for the voter's new address, unless it is in force; returns what is wrong.
+    /// Requests the voter's new address unless it is in effect; returns a problem, if any.
     private func update(_ voter: Voter) -> String? {
         guard let leader = leading.first else { return "nobody leads" }
         if leader.disk.votersInForce?[voter.id] == voter { return nil }
@@ -156,7 +156,7 @@ extension Simulator {
         if checker.violations.isEmpty, let text = problem() { checker.fail("R24: \(text)") }
     }
 
-    /// What replicas still differ in that should be equal by now; `nil` if everything was finished.
+    /// Describes how the replicas have not converged; `nil` if they have.
     private var disagreement: String? {
         let leaders = leading
         guard leaders.count == 1, let leader = leaders.first, let node = leader.node,
@@ -175,12 +175,12 @@ extension Simulator {
                 return "\(id) does not follow \(leader.id)"
             }
             if other.voters.current != node.voters.current {
-                return "\(id) goes by other voters than \(leader.id)"
+                return "\(id) has a different voter set than \(leader.id)"
             }
             let lag = highWatermark.rawValue - replica.committed.rawValue
             if lag > 20 { return "\(id) is \(lag) records behind" }
         }
         let open = checker.openCalls.filter { replicas[$0.run.replica.id]?.run == $0.run.run }
-        return open.count > 0 ? "\(open.count) calls are not answered" : nil
+        return open.count > 0 ? "\(open.count) calls have not completed" : nil
     }
 }

@@ -2,10 +2,10 @@ import Essentials
 import Raft
 import SimulationSupport
 
-/// A whole quorum on one thread, with faults, all of which follow from one seed.
+/// A deterministic, single-threaded simulation of a quorum under faults.
 ///
-/// First comes a time of faults with work going on, then everything is healed and must make
-/// progress. The checker looks at every step.
+/// A phase of faults under load is followed by healing, after which the quorum must make progress. The checker runs
+/// after every step.
 final class Simulator {
     enum Event {
         case arrive(Packet)
@@ -43,13 +43,13 @@ final class Simulator {
     /// Voters, those that join later, and brokers, in this order.
     let ids: [NodeID]
     let controllers: [NodeID]
-    /// Pairs that can't talk, one way, by the cut that separates them.
+    /// The one-way links that each network partition blocks.
     var cuts: [Int: Set<Link>] = [:]
     var lastCut = 0
     var pausedUntil: [NodeID: MonotonicTime] = [:]
-    /// The replicas whose disks are being formatted anew, and until when.
+    /// The replicas whose disks are being reformatted, and until when.
     var formattingUntil: [NodeID: MonotonicTime] = [:]
-    /// Replicas that are down and will come back.
+    /// Replicas that are down and will restart.
     var starting: Set<NodeID> = []
     private var flushesUnderWay: Set<NodeID> = []
     private var snapshotWritesUnderWay: Set<NodeID> = []
@@ -208,7 +208,7 @@ final class Simulator {
         }
     }
 
-    /// A paused process finds what happened meanwhile when it wakes up.
+    /// A paused process handles its events when it resumes.
     private func postponed(_ id: NodeID, _ scheduled: EventQueue<Event>.Scheduled) -> Bool {
         guard let end = pausedUntil[id], end > now else { return false }
         queue.postpone(scheduled, to: end)
@@ -256,7 +256,7 @@ final class Simulator {
         carryOut(packet.to)
     }
 
-    /// Sends what the replica wants sent, lets its disk work, and checks it.
+    /// Sends the replica's messages, schedules its disk work, and checks it.
     func carryOut(_ id: NodeID) {
         guard let replica = replicas[id] else { return }
         for event in replica.takeEvents() { checker.note(event, of: replica) }
@@ -308,7 +308,7 @@ final class Simulator {
         if isFaulty, chance(plan.repeatRate) { schedule(.arrive(packet), after: networkDelay()) }
     }
 
-    // MARK: - Chances
+    // MARK: - Randomness
 
     func chance(_ probability: Double) -> Bool {
         Double.random(in: 0..<1, using: &generator) < probability
@@ -341,7 +341,7 @@ final class Simulator {
         log("\(now) \(text())")
     }
 
-    /// What a replica believes in the end is part of the trace.
+    /// Adds a replica's final state to the trace.
     private func trace(_ replica: SimulatedReplica) {
         trace.add(UInt64(UInt32(bitPattern: replica.id.rawValue)))
         trace.add(UInt64(replica.effectsOfLastStep.count))

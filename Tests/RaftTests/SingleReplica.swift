@@ -80,7 +80,7 @@ struct SingleReplica {
         return RequestToken(rawValue: lastToken)
     }
 
-    /// Campaigns, gets every vote that it asks for, and returns what it did on the way.
+    /// Wins an election with all votes, and returns the effects.
     mutating func becomeLeader() -> [RaftEffect] {
         var all: [RaftEffect] = []
         var last: [RaftEffect] = []
@@ -101,7 +101,7 @@ struct SingleReplica {
         return all
     }
 
-    /// The leader is sent a fetch by a replica that holds everything below `offset`.
+    /// Delivers a fetch at `offset` to this leader.
     @discardableResult
     mutating func fetch(by replica: ReplicaKey, at offset: Offset) -> [RaftEffect] {
         fetch(by: replica, at: offset, lastEpoch: node.log.epoch(before: offset))
@@ -121,7 +121,7 @@ struct SingleReplica {
                 token: newToken()))
     }
 
-    /// The leader answers the last request that this follower sent, which is in `effects`.
+    /// Delivers the leader's response to this follower's last request in `effects`.
     mutating func answer(
         _ effects: [RaftEffect], _ outcome: FetchResponse.Outcome
     ) throws -> [RaftEffect] {
@@ -158,7 +158,7 @@ extension [RaftEffect] {
         return nil
     }
 
-    /// The answers to requests, in order.
+    /// The responses, in order.
     var answers: [RaftResponse] {
         compactMap { if case .answer(_, let response) = $0 { response } else { nil } }
     }

@@ -20,7 +20,7 @@ struct SnapshotTests {
         return replica
     }
 
-    /// Replica 2, which follows replica 1 in epoch 3 and was told to fetch a snapshot.
+    /// Replica 2, which follows replica 1 in epoch 3 and must fetch a snapshot.
     private func downloader(
         log: LogState = .empty
     ) throws -> (SingleReplica, [RaftEffect]) {
@@ -71,7 +71,7 @@ struct SnapshotTests {
         replica.step(.snapshotTaken(second))
         let gone = replica.fetch(by: Replica.key(3), at: 5, lastEpoch: 1)
         #expect(gone.fetchOutcomes == [.snapshot(second)])
-        // The records that would tell where its log parts from the leader's are gone.
+        // The records needed to find the divergence were removed.
         let divergent = replica.fetch(by: Replica.key(3), at: 6, lastEpoch: 0)
         #expect(divergent.fetchOutcomes == [.snapshot(second)])
         let atStart = replica.fetch(by: Replica.key(3), at: 6)

@@ -56,7 +56,7 @@ struct VoterChangeTests {
     @Test func newcomerThatNeededASnapshotIsBehindUntilItHoldsEverything() throws {
         var replica = try leader(1)
         let newcomer = Replica.voter(2)
-        // The fetch is refused, as one of records that are gone: it only tells that the replica is there.
+        // The fetch is for removed records, so it counts only as contact.
         replica.fetch(by: newcomer.key, at: 7)
         replica.fetch(by: newcomer.key, at: 0)
         #expect(throws: VoterChangeError.behind(records: 1)) {
@@ -85,7 +85,7 @@ struct VoterChangeTests {
         #expect(effects.contains(.appendVoters(set, offset: 1, epoch: 1)))
         #expect(effects.contains(.votersChanged(set)))
         #expect(replica.node.voterSet == set)
-        // The new set is in force: one of two commits nothing.
+        // The new set is in effect: one of two voters commits nothing.
         replica.sync()
         #expect(replica.node.highWatermark == 1)
         replica.fetch(by: newcomer.key, at: 2)
@@ -166,7 +166,7 @@ struct VoterChangeTests {
         let offset = try change(.update(moved), of: &replica).offset
         #expect(replica.node.voterSet?[2] == moved)
         replica.sync()
-        // What the leader knew of the voter stays known.
+        // The leader keeps the voter's progress.
         replica.fetch(by: moved.key, at: 2)
         #expect(replica.node.highWatermark == 2)
         // The voter set is the same, so nothing is written.
@@ -240,7 +240,7 @@ struct VoterChangeTests {
     @Test func leaderOutsideTheSetNeedsAMajorityOfOthers() throws {
         var replica = try leader(1, 2, 3)
         _ = try change(.remove(id: 1, directory: nil), of: &replica)
-        // The leader hears only one of two voters.
+        // Only one of the two voters fetches.
         replica.pass(.seconds(2))
         replica.fetch(by: Replica.key(2), at: 1)
         replica.pass(.seconds(2))
@@ -284,7 +284,7 @@ struct VoterChangeTests {
         #expect(isGranted(effects) == nil)
         // The replica does not follow a candidate into an epoch that may never have a leader.
         #expect(replica.node.election.epoch < 3)
-        // Asked under its own directory the replica votes, though it takes itself for an observer.
+        // Addressed by its own directory id, the replica votes although it considers itself an observer.
         request.voter = replica.node.local
         effects = replica.step(.request(.vote(request), token: replica.newToken()))
         #expect(isGranted(effects) == true)

@@ -98,7 +98,7 @@ struct VoterPlanTests {
     @Test mutating func theOldVoterStaysUntilTheNewDiskHasCaughtUp() {
         loseVoter3()
         fetch(Replica.key(2))
-        // The dead voter's entry matches the request, which is no success.
+        // The dead voter's entry matches the request, which must not count as success.
         #expect(plan(withoutDirectory(newDisk)) == .failure(.notObserving))
         replica.fetch(by: newDisk.key, at: 0)
         #expect(plan(withoutDirectory(newDisk)) == .failure(.behind(records: 1)))

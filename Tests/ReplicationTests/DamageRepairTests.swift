@@ -2,9 +2,9 @@ import Essentials
 import Replication
 import Testing
 
-@Suite("A damaged log is cut only when nobody relies on it")
+@Suite("A corrupt log is truncated only when it is no longer needed")
 struct DamageRepairTests {
-    /// Broker 1 has the damaged log, 2 leads, and everybody knows.
+    /// Broker 1 has the corrupt log, 2 leads, and the controller knows.
     private func repair(_ change: (inout DamageRepair) -> Void = { _ in }) -> DamageRepair.Verdict {
         var repair = DamageRepair(
             local: 1,
@@ -29,7 +29,7 @@ struct DamageRepairTests {
             { $0.assignment.leader = 1 },
             { $0.assignment.isr = [1, 2, 3] },
             { $0.assignment.eligibleLeaderReplicas = [1] },
-            // The assignment is older than the controller's answer.
+            // The assignment is older than the controller's response.
             { $0.assignment.offlineReplicas = [] },
         ]
         for reason in reasons {
@@ -54,7 +54,7 @@ struct DamageRepairTests {
         }
     }
 
-    /// The log is damaged from 50 on, starts at 10, and 80 was committed.
+    /// The log starts at 10, is corrupt from 50 on, and is committed up to 80.
     private func answer(
         _ content: RepairAnswer.Content, highWatermark: Offset = 60, logStart: Offset = 0
     ) -> RepairAnswer {
@@ -65,17 +65,17 @@ struct DamageRepairTests {
 
     @Test func leaderHasToShowThatItHasTheRecords() {
         #expect(answer(.served(hasRecords: true)) == .cut)
-        // It has none from there on, but has committed all that is known to be committed here.
+        // The leader has no records from there on, but its high watermark is as high as the local one.
         #expect(answer(.served(hasRecords: false), highWatermark: 80) == .cut)
         #expect(answer(.served(hasRecords: false)) == .keep)
         #expect(answer(.failed) == .keep)
         // It has deleted them.
         #expect(answer(.outOfRange, logStart: 51) == .cut)
-        // It has nothing as old as what is sound here: as a follower would, this replica begins anew.
+        // The leader has no epoch as old as the intact records, so this replica restarts its log.
         #expect(answer(.outOfRange, logStart: 50) == .askFrom(10))
     }
 
-    /// Nothing is appended any more, and so nothing else would ever come.
+    /// The partition is idle, so no later append would trigger a response.
     @Test func leaderWithNothingBehindTheDamageHasAnAnswerAllTheSame() {
         let leader = LeaderHarness(replicas: [1, 2], isr: [1], minISR: 1, logEnd: 5)
         _ = leader.start()

@@ -1,7 +1,7 @@
 import Replication
 import Testing
 
-@Suite("What a lost log or log directory means")
+@Suite("Missing logs and failed log directories")
 struct DiskLossTests {
     private typealias Directory = DiskFailure.Directory
 
@@ -29,13 +29,13 @@ struct DiskLossTests {
             for isLost in [false, true] {
                 #expect(absence(false, unusable: isUnusable, lost: isLost) == .new)
             }
-            // It may be in the directory that can't be used now, and must not be made anew.
+            // The log may be in the offline directory, and must not be recreated.
             #expect(absence(true, unusable: true, lost: isUnusable) == .offline)
         }
         #expect(absence(true, unusable: false, lost: true) == .lost)
         #expect(absence(true, unusable: false, lost: false) == .new)
-        // The replica may have been taken from this broker since, and its log deleted: in a new one the others would
-        // see a replica that has lost nothing.
+        // The replica may have been removed since, and its log deleted. A new log would look like one that has lost
+        // nothing.
         #expect(absence(true, unusable: false, lost: false, mayMetadataBeOlder: true) == .lost)
         #expect(absence(false, unusable: false, lost: false, mayMetadataBeOlder: true) == .new)
     }

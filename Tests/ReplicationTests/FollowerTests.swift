@@ -86,12 +86,12 @@ struct FollowerTests {
         #expect(harness.receive(harness.batches(5, 10, 9), highWatermark: 8) == .append)
         harness.append(to: 10, epoch: 9)
         #expect(harness.follower.highWatermark == 8)
-        // It does not fall with an answer that was built earlier.
+        // An older response does not lower it.
         #expect(harness.receive(.batches(nil), highWatermark: 6) == .nothingNew)
         #expect(harness.follower.highWatermark == 8)
     }
 
-    @Test("P7, L8: a record above the HW survives becoming a follower, and is not cut by the HW")
+    @Test("P7, L8: a new follower does not truncate a record above the HW")
     func nothingIsTruncatedByHighWatermark() {
         let harness = FollowerHarness(epochs: [(8, 0)], logEnd: 6, highWatermark: 5)
         #expect(harness.follower.position.offset == 6)
@@ -99,7 +99,7 @@ struct FollowerTests {
         #expect(harness.follower.logEndOffset == 6)
     }
 
-    @Test("L9: the suffix of an epoch that the leader ended earlier goes")
+    @Test("L9: the suffix of an epoch that ended earlier on the leader is truncated")
     func aDivergingSuffixOfACommonEpochIsCutAtTheLeadersEnd() {
         let harness = FollowerHarness(epochs: [(4, 0), (5, 3)], logEnd: 9, highWatermark: 3)
         #expect(harness.receive(harness.diverging(5, 6)) == .truncate(to: 6))
@@ -108,17 +108,17 @@ struct FollowerTests {
         #expect(harness.follower.position.lastFetchedEpoch == 5)
     }
 
-    @Test("L10: an epoch unknown to the leader goes, and the one before is compared next")
+    @Test("L10: an epoch unknown to the leader is truncated, then the previous one is compared")
     func anEpochTheLeaderLacksIsCutInSteps() {
-        // Epoch 6 was led without the leader's knowledge; the leader has 5 up to 4, we up to 6.
+        // The leader lacks epoch 6. Its epoch 5 ends at 4, and the follower's at 6.
         let harness = FollowerHarness(epochs: [(3, 0), (5, 2), (6, 6)], logEnd: 9)
         #expect(harness.receive(harness.diverging(5, 4)) == .truncate(to: 4))
-        // A leader that lacks 5 as well names 4, which we never saw: our 3 ends at 2.
+        // A leader that also lacks epoch 5 names 4, which the follower lacks; its epoch 3 ends at 2.
         let other = FollowerHarness(epochs: [(3, 0), (5, 2), (6, 6)], logEnd: 9)
         #expect(other.receive(other.diverging(4, 7)) == .truncate(to: 2))
     }
 
-    @Test("L10: an epoch without records is cut as well, or the two would argue for ever")
+    @Test("L10: an empty epoch is truncated too, or the logs would never converge")
     func anEmptyEpochIsCut() {
         let harness = FollowerHarness(epochs: [(3, 0), (5, 4)], logEnd: 4)
         #expect(harness.follower.position.lastFetchedEpoch == 5)
@@ -127,7 +127,7 @@ struct FollowerTests {
         #expect(harness.follower.position.lastFetchedEpoch == 3)
     }
 
-    @Test("P8: a diverging answer moves neither HW nor log start")
+    @Test("P8: a diverging response moves neither HW nor log start")
     func aDivergingAnswerMovesNothingElse() {
         let harness = FollowerHarness(epochs: [(4, 0)], logEnd: 9, highWatermark: 2)
         #expect(
@@ -137,7 +137,7 @@ struct FollowerTests {
         #expect(harness.follower.logStartOffset == 0)
     }
 
-    @Test("P9, L21: a late or repeated answer is ignored")
+    @Test("P9, L21: a late or repeated response is ignored")
     func onlyTheAnswerToTheCurrentQuestionCounts() {
         let harness = FollowerHarness(epochs: [(9, 0)], logEnd: 5)
         #expect(harness.receive(harness.batches(5, 8, 9)) == .append)
@@ -184,7 +184,7 @@ struct FollowerTests {
         #expect(follower.highWatermark == 40)
     }
 
-    @Test("A log that starts anew may start within the leader's batch")
+    @Test("A restarted log may start within the leader's batch")
     func aRestartedLogMayStartWithinABatch() {
         var follower = PartitionFollower(
             leader: 1, leaderEpoch: 9, logStartOffset: 0, logEndOffset: 5, durableEnd: 5,
@@ -217,7 +217,7 @@ struct FollowerTests {
         #expect(follower.durableEnd == 6)
     }
 
-    @Test("C10: it is known which committed records a truncation takes back")
+    @Test("C10: the committed records that a truncation removes are reported")
     func committedRecordsThatAreLost() {
         let follower = FollowerHarness(
             epochs: [(4, 0)], logStart: 2, logEnd: 9, highWatermark: 7
@@ -225,7 +225,7 @@ struct FollowerTests {
         #expect(follower.committedRecordsLost(by: .truncate(to: 5)) == 5..<7)
         #expect(follower.committedRecordsLost(by: .truncate(to: 7)) == nil)
         #expect(follower.committedRecordsLost(by: .restart(at: 0)) == 2..<7)
-        // The leader has deleted what there is here.
+        // The leader has deleted all the follower's records.
         #expect(follower.committedRecordsLost(by: .restart(at: 20)) == nil)
         #expect(follower.committedRecordsLost(by: .append) == nil)
     }
@@ -236,7 +236,7 @@ struct FollowerTests {
     }
 }
 
-@Suite("Leader's answer to a fetch")
+@Suite("Leader's response to a fetch")
 struct FetchVerdictTests {
     private func leader() -> LeaderHarness {
         // Epochs 4 from 0, 5 from 10, nothing of 6, 7 from 20.

@@ -42,7 +42,7 @@ struct HighWatermarkTests {
         #expect(leader.write(to: 9) == [])
     }
 
-    @Test("P5: stands still below the minimum ISR, whoever is eligible to lead")
+    @Test("P5: does not advance below min ISR, whatever the ELR")
     func standsStillBelowTheMinimumISR() {
         let leader = LeaderHarness(isr: [1], elr: [2])
         #expect(leader.write(to: 5) == [])
@@ -94,7 +94,7 @@ struct HighWatermarkTests {
         #expect(leader.start() == [.advanceHighWatermark(to: 8)])
     }
 
-    @Test("L5: a shrink the controller never hears of does not let the HW pass a dead follower")
+    @Test("L5: a shrink that never reaches the controller does not advance the HW")
     func aShrinkThatIsNotAppliedHoldsTheHighWatermark() {
         let leader = LeaderHarness()
         #expect(leader.fetch(by: 2, at: 0).effects == [])

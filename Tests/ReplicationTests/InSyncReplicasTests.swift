@@ -6,7 +6,7 @@ import Testing
 struct InSyncReplicasTests {
     // MARK: Shrinking
 
-    @Test("L6: a follower silent for just less than the lag time stays, for just more goes")
+    @Test("L6: a follower that stops fetching leaves the ISR only after the lag time")
     func aSilentFollowerLeavesAfterTheLagTime() {
         let leader = LeaderHarness()
         #expect(leader.write(to: 5) == [])
@@ -17,7 +17,7 @@ struct InSyncReplicasTests {
         // Until the controller has accepted, the HW waits for the silent one.
         #expect(leader.leader.highWatermark == 0)
         let accepted = leader.accepted(1, isr: [1, 2], partitionEpoch: 11)
-        // Who left may be eligible to lead until the metadata log says that it is not.
+        // A removed replica may be in the ELR until the metadata log shows otherwise.
         #expect(accepted == [])
         #expect(
             leader.metadata(isr: [1, 2], partitionEpoch: 11) == [.advanceHighWatermark(to: 5)])
@@ -31,7 +31,7 @@ struct InSyncReplicasTests {
         #expect(leader.leader.nextDeadline == nil)
     }
 
-    @Test("L6: an idle follower's lag begins when it was last heard of, not with its last fetch")
+    @Test("L6: an idle follower's lag starts at its last contact, not at its last fetch")
     func whoIsHeardOfWhileNothingIsNewIsCaughtUp() {
         let leader = LeaderHarness()
         #expect(leader.fetch(by: 2, at: 0).effects == [])
@@ -87,7 +87,7 @@ struct InSyncReplicasTests {
         #expect(proposed)
     }
 
-    @Test("D12: a follower that appends but does not get it to its disk leaves, too")
+    @Test("D12: a follower that appends but does not sync also leaves")
     func aFollowerWithASlowDiskLeaves() {
         let leader = LeaderHarness()
         #expect(leader.write(to: 5) == [])
@@ -121,7 +121,7 @@ struct InSyncReplicasTests {
     }
 
     @Test(
-        "P11: a replica that the controller calls offline does not join, and is then heard from anew"
+        "P11: an offline replica does not join, and its progress is reset"
     )
     func anOfflineReplicaDoesNotJoin() {
         let leader = LeaderHarness()
@@ -132,7 +132,7 @@ struct InSyncReplicasTests {
         // Nor when it still fetches.
         #expect(leader.fetch(by: 3, at: 5).effects == [])
         #expect(leader.wait(.seconds(1)) == [])
-        // It is cut back, and back in use: what it had is not what it has.
+        // It is truncated and back online, so its earlier progress is invalid.
         #expect(leader.metadata(isr: [1, 2]) == [])
         #expect(leader.wait(.seconds(1)) == [])
         #expect(leader.fetch(by: 3, at: 2).effects == [])
@@ -140,7 +140,7 @@ struct InSyncReplicasTests {
         #expect(leader.fetch(by: 3, at: 5).effects == [joins])
     }
 
-    @Test("P11: who leaves the ISR by another's decision joins only with what it has afterwards")
+    @Test("P11: a replica removed by the controller rejoins only with new progress")
     func whoIsRemovedIsHeardFromAnew() {
         let leader = LeaderHarness()
         #expect(leader.write(to: 5) == [])
@@ -154,7 +154,7 @@ struct InSyncReplicasTests {
     }
 
     @Test(
-        "L7, B2: a crashed follower's new incarnation joins with what it has, not with what it had")
+        "L7, B2: a crashed follower's new incarnation does not inherit its progress")
     func aNewIncarnationIsMeasuredAnew() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.write(to: 5) == [])
@@ -217,7 +217,7 @@ struct InSyncReplicasTests {
     }
 
     @Test(
-        "L11, L12: what a follower said in an earlier epoch, or before it was removed, is forgotten"
+        "L11, L12: progress from an earlier epoch, or from before a removal, is discarded"
     )
     func nothingOfAnEarlierEpochCounts() {
         let before = LeaderHarness(isr: [1, 2], epoch: 5)
@@ -234,7 +234,7 @@ struct InSyncReplicasTests {
 
     // MARK: One change in flight
 
-    @Test("L13: growth sent and unanswered; the newcomer holds all that is committed meanwhile")
+    @Test("L13: during an unacknowledged expansion, the new member has all committed records")
     func unansweredGrowthKeepsCounting() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.fetch(by: 3, at: 0).effects == [leader.proposal([1, 2, 3])])
@@ -268,7 +268,7 @@ struct InSyncReplicasTests {
         #expect(leader.metadata(isr: [1, 2]) == [.advanceHighWatermark(to: 5)])
     }
 
-    @Test("B12: applied, the answer lost: metadata tells, and the late answer changes nothing")
+    @Test("B12: applied, response lost: metadata settles it, and a late response is ignored")
     func aLostAnswerIsLearntFromMetadata() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.fetch(by: 3, at: 0).effects == [leader.proposal([1, 2, 3])])
@@ -285,7 +285,7 @@ struct InSyncReplicasTests {
         #expect(leader.leader.awaitedReplicas == [1, 2, 3])
     }
 
-    @Test("B12: a refusal of the second attempt says nothing of the first, whose answer is missing")
+    @Test("B12: a rejected second attempt does not settle the first, whose response is missing")
     func anEarlierAttemptStaysOpenUntilThePartitionEpochMoves() {
         let leader = LeaderHarness(isr: [1, 2])
         #expect(leader.fetch(by: 3, at: 0).effects == [leader.proposal([1, 2, 3])])
@@ -293,7 +293,7 @@ struct InSyncReplicasTests {
         #expect(leader.wait(.milliseconds(100)) == [leader.proposal([1, 2, 3], attempt: 2)])
         #expect(leader.settled(2, .refused) == [])
         #expect(leader.leader.awaitedReplicas == [1, 2, 3])
-        // Even the plain old set is asked for again, to close the first attempt.
+        // Even the unchanged set is proposed, to invalidate the first attempt.
         #expect(leader.broker(3, active: false) == [])
         #expect(leader.wait(.milliseconds(100)) == [leader.proposal([1, 2], attempt: 3)])
         #expect(leader.accepted(3, isr: [1, 2], partitionEpoch: 11) == [])
@@ -331,7 +331,7 @@ struct InSyncReplicasTests {
         #expect(!harness.leader.isCopying(3))
         _ = harness.accepted(1, isr: [1, 2, 3], partitionEpoch: 11)
         #expect(!harness.leader.isCopying(3))
-        // It falls out again, and nobody waits for it.
+        // It leaves the ISR again, and writes no longer wait for it.
         _ = harness.metadata(isr: [1, 2])
         #expect(harness.leader.isCopying(3))
     }

@@ -1,14 +1,14 @@
 import Essentials
 import Replication
 
-/// A leader with id 1 behind a reference, and short words for what happens to it.
+/// Wraps a leader with id 1, with shorthands for its inputs.
 final class LeaderHarness {
     private(set) var leader: PartitionLeader
     private(set) var assignment: PartitionAssignment
     /// Our log's epochs and where each starts.
     var epochs: [(epoch: LeaderEpoch, start: Offset)]
     var now = MonotonicTime(nanoseconds: 1_000_000_000_000)
-    /// When followers were last known to be there with nothing to add to their last fetch.
+    /// Each follower's last contact.
     var lastHeard: [NodeID: MonotonicTime] = [:]
     private var brokers: [NodeID: BrokerStatus]
     private var configuration: PartitionLeader.Configuration
@@ -53,7 +53,7 @@ final class LeaderHarness {
         append(to: end) + flush(to: end)
     }
 
-    /// Appends and flushes, for somebody who waits until the records are committed.
+    /// Appends and flushes an `acks=all` write.
     func produce(to end: Offset) -> [PartitionLeader.Effect] {
         let effects = append(to: end)
         commitAwaited(to: end)
@@ -129,7 +129,7 @@ final class LeaderHarness {
         return check(leader.tick(now: now))
     }
 
-    /// Lets the time pass as a leader sees it that runs: in small steps.
+    /// Advances the time in small steps, as a running leader sees it.
     func run(for duration: Duration) -> [PartitionLeader.Effect] {
         let end = now + duration
         var effects: [PartitionLeader.Effect] = []

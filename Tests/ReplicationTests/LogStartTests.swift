@@ -28,7 +28,7 @@ struct LogStartTests {
             highWatermark: position)
     }
 
-    @Test("A follower that starts lower has something to hear, as far as it can follow")
+    @Test("A follower with a lower log start gets an update, up to its fetch offset")
     func news() {
         var leader = leader()
         #expect(!leader.hasNews(for: fetch(by: 2, start: 0)))
@@ -42,7 +42,7 @@ struct LogStartTests {
         #expect(leader.logStartOffset == 6)
     }
 
-    @Test("The least start in the ISR is known once all have told theirs")
+    @Test("The low watermark is known once all ISR members have reported their log start")
     func least() {
         var leader = leader()
         leader.startMoved(to: 6)
@@ -57,14 +57,14 @@ struct LogStartTests {
     }
 
     @Test(
-        "Whoever may be in the ISR by now, or may lead though it isn't, counts for the least start")
+        "The low watermark includes proposed ISR members and the ELR")
     func leastOfAllThatMayLead() {
         var leader = leader(isr: [1, 2], eligible: [])
         leader.startMoved(to: 6)
         let epochEnd: (LeaderEpoch) -> EpochEnd = { EpochEnd(epoch: $0, endOffset: 10) }
         _ = leader.fetched(fetch(by: 2, start: 6), epochEnd: epochEnd, now: .zero)
         #expect(leader.leastLogStart == 6)
-        // It has caught up, and is proposed: the controller may have it in the ISR before we hear of it.
+        // It has caught up and is proposed, so the controller may already have it in the ISR.
         let (_, effects) = leader.fetched(
             fetch(by: 3, start: 0), epochEnd: epochEnd, now: .zero)
         #expect(effects.contains { if case .propose = $0 { true } else { false } })

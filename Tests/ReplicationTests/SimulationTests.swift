@@ -6,8 +6,8 @@ import Testing
 /// Whole partitions under faults.
 @Suite("Simulated partition")
 struct SimulationTests {
-    /// P1 to P3, P6, P13, P14, P15, P17, P23 and L6 under loss, delay, cuts, crashes that lose what was not
-    /// flushed, replaced disks, damaged logs, false fencing and slow metadata; then everything heals and must converge.
+    /// P1 to P3, P6, P13, P14, P15, P17, P23 and L6 under message loss, delay, partitions, power loss, replaced disks,
+    /// corrupt logs, false fencing and slow metadata; then everything heals and must converge.
     @Test(
         "Random faults break no invariant, and the partition heals",
         arguments: Seeds.halves(usually: 50))
@@ -29,7 +29,7 @@ struct SimulationTests {
         #expect(elections > 100 && acknowledged > 500 && lostDisks > 0 && repairs > 0)
     }
 
-    /// P23: otherwise the runs above would say nothing of it.
+    /// P23: proves that the runs above exercise the rule.
     @Test func someFollowersLeaveBecauseWritesWaitForThem() {
         let first = (0..<200 as Range<UInt64>).first { seed in
             guard let simulation = try? PartitionSimulation(seed: seed) else { return false }

@@ -50,7 +50,7 @@ struct SlowFollowerTests {
         }
     }
 
-    @Test("D12: a stopped follower leaves, the write goes through, and the follower comes back")
+    @Test("D12: a stopped follower leaves, the write commits, and the follower rejoins")
     func aStoppedFollowerHoldsUpWritesForAMomentOnly() {
         let cluster = Cluster()
         cluster.produce()
@@ -84,7 +84,7 @@ struct SlowFollowerTests {
         #expect(leader.leader.highWatermark == 0)
         #expect(leader.settled(1, .refused) == [])
         #expect(leader.run(for: .milliseconds(80)) == [])
-        // It is asked for again, unless the follower is back by then.
+        // The shrink is proposed again, unless the follower has caught up by then.
         #expect(leader.fetch(by: 3, at: 5).effects == [.advanceHighWatermark(to: 5)])
         #expect(leader.run(for: .seconds(60)) == [])
         #expect(leader.leader.nextDeadline == nil)
@@ -115,7 +115,7 @@ struct SlowFollowerTests {
         }
         #expect(cluster.changes == [[1, 2]])
         #expect(slowest < .milliseconds(650))
-        // With a disk that is well again it comes back.
+        // It rejoins once its disk has recovered.
         cluster.fetch(by: 3, at: cluster.end)
         cluster.run(for: .seconds(1))
         #expect(cluster.isr == [1, 2, 3])
@@ -124,7 +124,7 @@ struct SlowFollowerTests {
     @Test func aFollowerThatComesAndGoesComesBackEverLater() {
         let cluster = Cluster()
         for _ in 0..<120 {
-            // It stands still for a little more than one second of five.
+            // It pauses for slightly more than one second in five.
             for step in 0..<250 {
                 if step % 10 == 0 {
                     cluster.produce()
@@ -134,7 +134,7 @@ struct SlowFollowerTests {
                 cluster.run(for: .milliseconds(20))
             }
         }
-        // After half a second, one second and two it was let in again; it never did well for four.
+        // It rejoined after probations of 0.5, 1 and 2 seconds, but never kept up for 4.
         #expect(cluster.changes.count == 7)
         #expect(cluster.isr == [1, 2])
         cluster.run(for: .seconds(5))
@@ -159,7 +159,7 @@ struct SlowFollowerTests {
         let cluster = Cluster()
         for step in 0..<100 {
             cluster.produce()
-            // Whoever has the shorter queue this time is first.
+            // The follower with the shorter queue is first.
             let (first, second): (NodeID, NodeID) = step.isMultiple(of: 2) ? (2, 3) : (3, 2)
             cluster.run(for: .milliseconds(800))
             cluster.fetch(by: first, at: cluster.end)
@@ -232,7 +232,7 @@ struct SlowFollowerTests {
         #expect(cluster.isr == [1, 2])
         cluster.fetch(by: 3, at: 1)
         #expect(cluster.isr == [1, 2])
-        // Now 2 dies. The controller's decision makes the leader ask anew what the others have.
+        // Now 2 dies. The controller's change resets the progress of replicas outside the ISR.
         cluster.lose(2)
         cluster.fetch(by: 3, at: 1)
         #expect(cluster.isr == [1, 3])

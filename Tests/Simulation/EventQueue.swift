@@ -1,7 +1,7 @@
 package import Essentials
 import HeapModule
 
-/// What is to happen in a simulation, by time; events of one moment keep the order in which they were added.
+/// A simulation's pending events, ordered by time and then by insertion.
 package struct EventQueue<Event> {
     package struct Scheduled: Comparable {
         package let time: MonotonicTime
@@ -32,7 +32,7 @@ package struct EventQueue<Event> {
 
     package mutating func popFirst() -> Scheduled? { heap.popMin() }
 
-    /// Adds an event again that was taken out too early; among those of its new time it keeps its turn.
+    /// Requeues an event for a later time, keeping its insertion order.
     package mutating func postpone(_ scheduled: Scheduled, to time: MonotonicTime) {
         heap.insert(Scheduled(time: time, order: scheduled.order, event: scheduled.event))
     }

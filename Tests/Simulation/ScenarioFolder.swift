@@ -1,8 +1,8 @@
 internal import Foundation
 
-/// Scenario files: a command, `----`, then what happened, up to an empty line.
+/// Scenario files: a command, `----`, then its expected output, up to an empty line.
 ///
-/// `REWRITE=1 swift test` writes down what happens now; review the difference before it is committed.
+/// `REWRITE=1 swift test` records the current output; review the diff before committing it.
 package struct ScenarioFolder: Sendable {
     private let path: String
 
@@ -17,10 +17,10 @@ package struct ScenarioFolder: Sendable {
         return (files ?? []).filter { $0.hasSuffix(".txt") }.sorted()
     }
 
-    /// Runs the commands of a file again.
+    /// Replays the commands of a file.
     ///
-    /// - Parameter run: runs a command, and tells what happened.
-    /// - Returns: the number of the first line that is not what happens now; `nil` if all are.
+    /// - Parameter run: runs a command and returns its output.
+    /// - Returns: the number of the first line that differs; `nil` if none does.
     package func difference(in name: String, run: (String) -> String) throws -> Int? {
         let file = URL(filePath: path).appending(path: name)
         let expected = try String(contentsOf: file, encoding: .utf8)
@@ -36,7 +36,7 @@ package struct ScenarioFolder: Sendable {
         return (difference?.offset ?? min(lines.count, wanted.count)) + 1
     }
 
-    /// The text with every command's output replaced by what happens when it is run.
+    /// Returns the text with each command's output regenerated.
     private static func replay(_ text: String, _ run: (String) -> String) -> String {
         var result: [String] = []
         var isOutput = false

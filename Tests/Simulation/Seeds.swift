@@ -1,9 +1,9 @@
 import Foundation
 
-/// Chooses the seeds of every test that makes random runs, by the same variables of the environment.
+/// Chooses the seeds of randomized tests from environment variables.
 ///
-/// `SEED=17` runs that seed alone, `SEEDS=5000` so many, and `LONG=1`, which `Deploy/test --long` sets, ten times as many as
-/// usual.
+/// `SEED=17` runs only that seed, `SEEDS=5000` that many, and `LONG=1` (`Deploy/test --long`) ten times the usual
+/// number.
 package enum Seeds {
     package static let isLong = ProcessInfo.processInfo.environment["LONG"] != nil
     /// `TRACE=1` asks simulations to print all that happens.

@@ -1,32 +1,32 @@
-/// A safety rule that a run can be made to break, to see that the checks notice.
+/// A safety rule that a run can violate on purpose, to prove that the checks detect it.
 enum BrokenRule: CaseIterable {
     /// Followers report what they have appended as durable.
     case unsyncedCountsAsDurable
-    /// A proposal without an answer is taken to be without effect.
+    /// A proposal without a response is treated as rejected.
     case unknownMeansRefused
-    /// The leader forgets who it waits for as soon as it proposes to drop them.
+    /// An ISR shrink counts as soon as it is proposed.
     case shrinkCountsAtOnce
-    /// Followers cut their logs to their high watermark when a new leader is elected.
+    /// Followers truncate to their high watermark when a new leader is elected.
     case truncationByHighWatermark
-    /// Followers append whatever an answer brings, whenever it comes, from whomever.
+    /// Followers append the records of any response, however stale.
     case lateAnswersCount
-    /// A log whose disk was replaced is taken for one that never had records.
+    /// A log on a replaced disk is treated as new.
     case lostDiskIsNotNoticed
-    /// A log that is found damaged is cut there, whoever relies on it.
+    /// A corrupt log is truncated immediately, even if it is still needed.
     case damageIsCutAtOnce
-    /// A reassignment takes the old replicas away before the new ones have copied anything.
+    /// A reassignment removes the old replicas before the new ones have caught up.
     case reassignmentDoesNotWait
-    /// A broker deletes the log of a replica as soon as it is to go, and not when it is taken away.
+    /// A broker deletes a log when its removal starts, instead of when it completes.
     case logGoesTooEarly
-    /// A follower counts as heard of for as long as nobody has told its leader that their stream is lost.
+    /// A follower counts as in contact until the leader is notified that its stream is lost.
     case deadStreamsBeat
-    /// A beat says that the follower has made durable whatever it was sent.
+    /// A heartbeat acknowledges all records sent to the follower as durable.
     case beatsConfirmRecords
-    /// A follower outside the ISR that beats is let in.
+    /// A heartbeat admits a follower to the ISR.
     case beatsAdmit
-    /// A follower that writes wait for stays in the ISR for as long as it may lag.
+    /// A follower that delays writes stays in the ISR for the full lag time.
     case slowFollowersStay
-    /// Whoever a reassignment has added is throttled until that has ended, in sync or not.
+    /// An added replica is throttled until the reassignment ends, even if it is in sync.
     case throttlesSlowMembers
 
     var needsReassignments: Bool {

@@ -2,8 +2,7 @@ import Controller
 import Essentials
 import Replication
 
-/// A broker that finds its log damaged: the real decisions, and a leader that is asked over the same network
-/// as for anything else.
+/// Repair of a corrupt log, with the real decisions and a probe over the simulated network.
 extension PartitionSimulation {
     private func question(of replica: Replica, _ damage: Damage) -> PartitionFollower.Position? {
         guard let assignment = replica.knownAssignment else { return nil }
@@ -14,9 +13,9 @@ extension PartitionSimulation {
             leaderEpoch: assignment.leaderEpoch)
     }
 
-    /// Does what is due for a damaged log: every now and then, as long as it is damaged.
+    /// Takes the next repair step; called periodically while the log is corrupt.
     ///
-    /// - Returns: what a leader is to be asked.
+    /// - Returns: the probe to send to the leader, if any.
     func repair(
         _ id: NodeID, _ damage: Damage
     ) -> (leader: NodeID, position: PartitionFollower.Position)? {
@@ -30,7 +29,7 @@ extension PartitionSimulation {
         case .keep:
             reportAgain(.damaged, of: id)
         case .cut(let leader):
-            report("\(id) would cut its log without asking \(leader)")
+            report("\(id) would truncate its log without probing \(leader)")
         case .ask(let leader):
             return question(of: replica, damage).map { (leader, $0) }
         }
@@ -72,7 +71,7 @@ extension PartitionSimulation {
         replica.checkpoint = min(replica.checkpoint, offset)
     }
 
-    /// Tells the controller what the replica is, as brokers do until the metadata say so.
+    /// Reports the replica's state to the controller, as brokers do until the metadata reflects it.
     private func reportAgain(_ state: ReplicaReport.State, of id: NodeID) {
         guard let replica = replicas[id] else { return }
         let before = controller.assignment

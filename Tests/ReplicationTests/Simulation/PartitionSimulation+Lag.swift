@@ -1,12 +1,12 @@
 import Essentials
 import Replication
 
-/// What a leader should know of its followers' lag, from somebody who sees everything.
+/// An oracle for the followers' true lag.
 struct LagWatch {
     private struct Member {
-        /// When the follower last had all that there was, and could say so.
+        /// When the follower was last caught up and able to report it.
         var caughtUpAt: MonotonicTime
-        /// Since when there are records that it does not have.
+        /// When it fell behind.
         var behindSince: MonotonicTime?
         var lastProposedWithout = MonotonicTime.zero
     }
@@ -21,10 +21,10 @@ struct LagWatch {
         }
     }
 
-    /// Looks at the members of the ISR but the leader.
+    /// Checks the followers in the ISR.
     ///
-    /// - Parameter follower: what it has on its disk, and whether it is up and can reach the leader.
-    /// - Returns: one that should have been proposed to leave the ISR.
+    /// - Parameter follower: returns its durable end, and whether it is up and can reach the leader.
+    /// - Returns: a follower whose removal should have been proposed.
     mutating func look(
         at isr: [NodeID], leaderEnd: Offset, maxLag: Duration, tolerance: Duration,
         now: MonotonicTime, follower: (NodeID) -> (durableEnd: Offset, isThere: Bool)
@@ -38,7 +38,7 @@ struct LagWatch {
             if isThere, let last = ends.last(where: { $0.end <= end }) {
                 member.caughtUpAt = max(member.caughtUpAt, last.time)
             }
-            // Who has everything may be silent for as long as nothing is new.
+            // A caught-up follower need not fetch while the partition is idle.
             member.behindSince = end < leaderEnd ? member.behindSince ?? now : nil
             members[id] = member
             let limit = member.caughtUpAt + maxLag
@@ -56,7 +56,7 @@ struct LagWatch {
 }
 
 extension PartitionSimulation {
-    /// L6: whoever lags for longer than it may leaves the ISR, whatever was heard of it meanwhile.
+    /// L6: a follower that lags for too long leaves the ISR, even if it stays in contact.
     func checkLags(of id: NodeID) {
         guard let replica = replicas[id], case .leader(let leader) = replica.role else { return }
         var watch = lags[id] ?? LagWatch()

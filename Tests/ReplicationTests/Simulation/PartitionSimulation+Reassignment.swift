@@ -1,7 +1,7 @@
 import Essentials
 import Replication
 
-/// The partition gets other replicas while everything else goes wrong.
+/// Reassignments under faults.
 extension PartitionSimulation {
     func reassign() throws {
         guard !isHealed else { return }
@@ -22,9 +22,9 @@ extension PartitionSimulation {
         announceMetadata()
     }
 
-    /// Whether a follower that only copies has to wait, as if others had used up what may be copied.
+    /// Whether a copying follower must wait, as if the throttle were exhausted.
     ///
-    /// P22: nobody has to wait who is in sync.
+    /// P22: an in-sync replica is never throttled.
     func isThrottled(_ follower: NodeID, by leader: PartitionLeader) -> Bool {
         let isCopying =
             brokenRule == .throttlesSlowMembers
@@ -37,7 +37,7 @@ extension PartitionSimulation {
         return true
     }
 
-    /// A broker has learnt that it has no replica any more.
+    /// Deletes the log after the broker has learned that its replica was removed.
     func deleteLog(of id: NodeID, _ replica: Replica) {
         var replica = replica
         if replica.log.end > 0 { reassignments += 1 }

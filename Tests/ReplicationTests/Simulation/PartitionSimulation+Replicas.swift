@@ -7,11 +7,11 @@ extension PartitionSimulation {
     // MARK: Clients
 
     func produce() {
-        // Now and then nobody writes for a while, and then only beats show that a follower is there.
+        // Occasional idle periods, in which only heartbeats show that a follower is alive.
         let isPause = !isHealed && chance(1)
         schedule(
             .produce, in: randomDelay(isPause ? 200_000...600_000 : 300...isHealedDelay))
-        // A client that follows old metadata writes to whoever still thinks it leads.
+        // A client with stale metadata writes to a stale leader.
         let leaders = ids.filter { id in
             if case .leader? = replicas[id]?.role { replicas[id]?.isUp == true } else { false }
         }
@@ -19,7 +19,7 @@ extension PartitionSimulation {
         let count = Int.random(in: 1...4, using: &generator)
         withLeader(target) { [now] leader, replica in
             let epoch = leader.leaderEpoch
-            // P16: acks=all is refused; acks=1 writes go in all the same.
+            // P16: acks=all is rejected; acks=1 writes are still accepted.
             let isAckAll = !leader.isBelowMinISR
             if !isAckAll, count > 2 { return [] }
             for _ in 0..<count {
@@ -48,7 +48,7 @@ extension PartitionSimulation {
             if pending.end <= pending.ackedBefore {
                 report("acknowledged \(pending.end) after \(pending.ackedBefore)")
             }
-            // P15: it is below this leader's HW, and is what it was.
+            // P15: the record is below this leader's HW, and unchanged.
             let index = Int(pending.end.rawValue) - 1
             if committed[index].value != pending.value {
                 report("\(id) acknowledged \(pending.value) at \(index): \(committed[index])")
@@ -171,7 +171,7 @@ extension PartitionSimulation {
         let log = replica.log
         let action = follower.received(answer, epochEnd: log.epochEnd)
         if let lost = follower.committedRecordsLost(by: action) {
-            report("\(id) is to give up the committed records \(lost)")
+            report("\(id) would truncate the committed records \(lost)")
         }
         switch action {
         case .ignore: return
@@ -185,8 +185,8 @@ extension PartitionSimulation {
             follower.truncated(
                 to: end, durableEnd: replica.log.durableEnd, lastEpoch: replica.log.lastEpoch)
         case .restart(let start):
-            // Not one record in common: nothing of the follower's can have been committed.
-            if start > 0 { report("\(id) was told to start anew at \(start)") }
+            // The logs share nothing, so none of the follower's records can be committed.
+            if start > 0 { report("\(id) was made to restart its log at \(start)") }
             replica.log.truncate(to: 0)
             follower.restarted(at: 0, durableEnd: 0)
         case .refuse(let violation):
@@ -263,7 +263,7 @@ extension PartitionSimulation {
         }
         replicas[id] = replica
         schedule(.restart(id), in: randomDelay(1_000...700_000))
-        // A quick return can come before anyone has noticed.
+        // The broker can restart before its crash is detected.
         schedule(.fence(id), in: randomDelay(10_000...300_000))
     }
 
@@ -334,12 +334,12 @@ extension PartitionSimulation {
             replicas[id] = replica
             return
         }
-        // The log is in nobody's use before it is repaired.
+        // The log is unused until it is repaired.
         guard replica.damage == nil else {
             replicas[id] = replica
             return
         }
-        // A new leader epoch: everything begins anew; whoever waited for an answer gets none.
+        // A new leader epoch resets all state; pending requests get no response.
         replica.pending = []
         replica.role = .none
         if brokenRule == .truncationByHighWatermark {
@@ -353,7 +353,7 @@ extension PartitionSimulation {
         var replica = replica
         let assignment = image.assignment
         let log = replica.log
-        // What was told and asked in an earlier epoch counts no more, at either end.
+        // Both sides discard the fetch state of earlier epochs.
         replica.followed = [:]
         replica.told = [:]
         replica.following.told = nil

@@ -2,27 +2,26 @@ import Essentials
 import Replication
 import SimulationSupport
 
-/// A follower's connection to its leader: what is said on it keeps its order, and once something is lost, nothing more
-/// comes.
+/// A follower's connection to its leader: ordered, and dead after the first lost message.
 struct SimulatedStream {
     let follower: NodeID
     let leader: NodeID
-    /// That of the leader's process: with it the stream ends.
+    /// The leader's incarnation; the stream ends with it.
     let incarnation: Int
     var isCut = false
     /// When the last message arrives at either end.
     var lastArrivals = (up: MonotonicTime.zero, down: MonotonicTime.zero)
-    /// When the leader last heard the follower on it.
+    /// The leader's last contact with the follower on this stream.
     var heardAt = MonotonicTime.zero
 }
 
-/// What a follower tells of itself, and asks, if the number of the question is a new one.
+/// A follower's position update, which is also a fetch if its fetch id is new.
 struct FollowerWord {
     var fetch: FollowerFetch
     var question: Int
 }
 
-/// What a leader answers a question; without an answer it does not serve the follower.
+/// A leader's reply to a fetch; without a response, the leader does not serve the follower.
 struct LeaderReply {
     var answer: PartitionFollower.Answer?
     var entries: [SimulatedLog.Entry] = []
@@ -33,12 +32,12 @@ struct LeaderReply {
 struct StreamEnd {
     var stream: Int?
     var told: FollowerFetch?
-    /// What the leader owes an answer to.
+    /// The outstanding fetch id.
     var question: Int?
     var spokeAt = MonotonicTime.zero
 }
 
-/// A follower as its leader knows it from a stream, which may have ended since.
+/// The leader's state for a follower's stream, which may have ended since.
 struct FollowerPlace {
     var stream: Int
     var word: FollowerWord
@@ -47,9 +46,9 @@ struct FollowerPlace {
     var sentEnd: Offset
 }
 
-/// Followers and their leader talk by streams, as `replica.proto` describes it.
+/// Replication streams, as described in `replica.proto`.
 extension PartitionSimulation {
-    /// A follower that has nothing to tell says so this often.
+    /// An idle follower's heartbeat interval.
     private static let beat = Duration.milliseconds(12)
 
     // MARK: The network
@@ -96,11 +95,11 @@ extension PartitionSimulation {
 
     // MARK: The follower's end
 
-    /// Tells the leader what has changed, asks for what comes next unless it owes an answer to that, or only beats.
+    /// Sends a position update, a new fetch if none is outstanding, or a heartbeat.
     func tell(_ fetch: FollowerFetch, to leader: NodeID) {
         let id = fetch.follower
         guard var end = replicas[id]?.following else { return }
-        // A stream may also be given up for no reason that the leader knows of, with words still on their way.
+        // A follower may also abandon a stream without notice, with messages still in flight.
         if let number = end.stream, streams[number].leader != leader || (!isHealed && chance(1)) {
             end = StreamEnd()
         }
@@ -135,7 +134,7 @@ extension PartitionSimulation {
         let id = streams[number].follower
         guard let replica = replicas[id], replica.isUp else { return }
         if brokenRule != .lateAnswersCount {
-            // It has begun another stream, or asked anew, since.
+            // The follower has since opened another stream or sent another fetch.
             guard replica.following.stream == number, replica.following.question == reply.question
             else { return }
         }
@@ -143,7 +142,7 @@ extension PartitionSimulation {
             replicas[id]?.following.question = nil
             return
         }
-        // A newer high watermark alone leaves the question open.
+        // A high watermark update alone leaves the fetch outstanding.
         if answer.content != .batches(nil) { replicas[id]?.following.question = nil }
         receive(answer, reply.entries, at: id)
     }
@@ -154,7 +153,7 @@ extension PartitionSimulation {
         let stream = streams[number]
         let (id, follower) = (stream.leader, stream.follower)
         guard let replica = replicas[id], replica.isUp, replica.incarnation == stream.incarnation,
-            // What comes late on an older stream counts for nothing.
+            // Ignore late messages from an older stream.
             number >= replica.streams[follower, default: 0]
         else { return }
         replicas[id]?.streams[follower] = number
@@ -167,7 +166,7 @@ extension PartitionSimulation {
             let (verdict, effects) = leader.fetched(
                 word.fetch, epochEnd: replica.log.epochEnd, now: now)
             guard verdict == .serve else {
-                // What it asked last is answered already, and it does not know yet.
+                // The response to its last fetch is still in flight.
                 guard asks else {
                     refusal = nil
                     return effects
@@ -195,7 +194,7 @@ extension PartitionSimulation {
         if let refusal { post(.reply(refusal, stream: number), .down, on: number) }
     }
 
-    /// Sends followers that wait what is new for them.
+    /// Sends updates to the followers with an outstanding fetch.
     func tellFollowers(of id: NodeID) {
         guard let replica = replicas[id], case .leader(let leader) = replica.role else { return }
         for (follower, place) in replica.followed.sorted(by: { $0.key < $1.key })
@@ -209,7 +208,7 @@ extension PartitionSimulation {
                 reply.answer = answer
                 reply.entries = entries
             }
-            // Otherwise what it told counts no longer, and it is to tell it again.
+            // Otherwise its progress was reset, and it must report it again.
             replicas[id]?.followed[follower]?.word.fetch.highWatermark = leader.highWatermark
             if reply.answer?.content != .batches(nil) {
                 replicas[id]?.followed[follower]?.isAsking = false
@@ -220,13 +219,13 @@ extension PartitionSimulation {
         }
     }
 
-    /// When a leader last knew that a follower was there with nothing to add to what it had told.
+    /// When the follower was last known to be connected, with its last fetch still current.
     func lastHeard(of follower: NodeID, by leader: Replica) -> MonotonicTime? {
         guard let place = leader.followed[follower] else { return nil }
         return brokenRule == .deadStreamsBeat ? now : streams[place.stream].heardAt
     }
 
-    /// A beat says nothing but that the follower is there; only broken rules make more of it.
+    /// A heartbeat proves only liveness, unless a rule is broken.
     private func heardBeat(of follower: NodeID, at id: NodeID) {
         withLeader(id) { [now, brokenRule] leader, replica in
             guard let place = replica.followed[follower] else { return [] }
@@ -246,7 +245,7 @@ extension PartitionSimulation {
         }
     }
 
-    /// What a leader answers; `nil` where it does not serve the follower.
+    /// Builds the leader's response; `nil` if it does not serve the follower.
     func answer(
         to fetch: FollowerFetch, _ verdict: FetchVerdict, by leader: PartitionLeader,
         _ log: SimulatedLog
@@ -274,8 +273,7 @@ extension PartitionSimulation {
         return (answer, entries)
     }
 
-    /// Claims, for every other replica, to hold all that the leader has, under a later registration than
-    /// any there is.
+    /// Forges caught-up fetches for all other replicas, with broker epochs that do not exist yet.
     func forgeFetches() {
         if !isHealed { schedule(.forgeFetches, in: randomDelay(5_000...80_000)) }
         for id in ids {

@@ -1,7 +1,7 @@
 import Essentials
 import Replication
 
-/// Since when a leader's oldest write has waited for a few of the ISR alone, from somebody who sees everything.
+/// An oracle for how long the oldest write has waited for a minority of the ISR alone.
 struct WriteWatch {
     private var since: MonotonicTime?
     private var partitionEpoch = PartitionEpoch(0)
@@ -9,7 +9,7 @@ struct WriteWatch {
     /// The leader has asked for another ISR.
     mutating func proposed() { since = nil }
 
-    /// - Returns: for how long the leader has done nothing about it.
+    /// - Returns: how long the leader has not reacted.
     mutating func look(
         isWaiting: Bool, in assignment: PartitionAssignment, now: MonotonicTime
     ) -> Duration {
@@ -35,7 +35,7 @@ extension PartitionSimulation {
         var watch = writes[id] ?? WriteWatch()
         let time = watch.look(isWaiting: isWaiting, in: leader.assignment, now: now)
         writes[id] = watch
-        // So much longer at most where the others were slow, too.
+        // The upper bound when the majority was slow too.
         if time > maxWriteWait * 8 + lagTolerance {
             report("a write at \(id) waits for \(slow) alone, which stay in the ISR")
         }

@@ -2,17 +2,15 @@ import Essentials
 import Replication
 import SimulationSupport
 
-/// One partition, its replicas on brokers that crash and lose their disks, a lossy network, and a controller.
+/// A deterministic simulation of one partition, with crashes, lost disks, a lossy network and a controller.
 ///
-/// Each follower keeps a stream to its leader.
-///
-/// All of it follows from one seed, and stops at the first broken invariant.
+/// Each follower keeps a stream to its leader. A run stops at the first violated invariant.
 final class PartitionSimulation {
     struct Violation: Error, CustomStringConvertible {
         var seed: UInt64
         var time: MonotonicTime
         var message: String
-        /// Nothing wrong was seen, but nothing moved either.
+        /// Whether this is a liveness failure and not a safety violation.
         var isStall = false
         var description: String { "seed \(seed) at \(time): \(message)" }
     }
@@ -26,16 +24,16 @@ final class PartitionSimulation {
         case metadata(NodeID, upTo: Int)
         case fetchTimer(NodeID, incarnation: Int)
         case tick(NodeID, incarnation: Int)
-        /// Somebody sends fetches in followers' names, with broker epochs of its own invention.
+        /// An attacker sends fetches with followers' ids and forged broker epochs.
         case forgeFetches
         case forgedFetch(FollowerFetch, to: NodeID)
-        /// A follower says something on its stream; nothing, if that is only a beat.
+        /// A follower's message on its stream; `nil` for a heartbeat.
         case word(FollowerWord?, stream: Int)
-        /// What a leader says there.
+        /// A leader's message on a stream.
         case reply(LeaderReply, stream: Int)
         /// A follower notices that its stream has ended.
         case streamLost(Int)
-        /// A broker can't reach the others, nor they it, but the controller can.
+        /// A broker is partitioned from the other brokers, but not from the controller.
         case cutOff(NodeID)
         case flush(NodeID, end: Offset, truncations: Int)
         case alter(ISRProposal, from: NodeID, incarnation: Int)
@@ -56,17 +54,17 @@ final class PartitionSimulation {
         case follower(PartitionFollower)
     }
 
-    /// What a broker knows of the damage that it found in its log.
+    /// The corruption that a broker has found in its log.
     struct Damage {
-        /// From there on nothing can be read.
+        /// The first unreadable offset.
         var offset: Offset
-        /// Whether the controller has answered that it knows.
+        /// Whether the controller has acknowledged it.
         var isKnown = false
     }
 
     struct Replica {
         var log = SimulatedLog()
-        /// The log is not used as long as it is damaged; a crashed broker does not know yet.
+        /// A corrupt log is not used; a crashed broker has not detected it yet.
         var damage: Damage?
         var role = Role.none
         var isUp = true
@@ -75,7 +73,7 @@ final class PartitionSimulation {
         var disk: DirectoryID
         /// Its disk is gone, and no controller knows yet.
         var isLost = false
-        /// As long as it was not in sync since its disk was replaced.
+        /// Whether it has not been in sync since its disk was replaced.
         var isIncomplete = false
         var appliedMetadata = 0
         var knownAssignment: PartitionAssignment?
@@ -83,13 +81,13 @@ final class PartitionSimulation {
         var checkpoint: Offset = 0
         var pending: [Pending] = []
         var flushing = false
-        /// How it follows, by a stream.
+        /// Its stream to the leader.
         var following = StreamEnd()
         /// The newest stream of each follower, as this broker knows it.
         var streams: [NodeID: Int] = [:]
-        /// What followers have told the leader in this epoch by their streams.
+        /// The followers' stream state in this leader epoch.
         var followed: [NodeID: FollowerPlace] = [:]
-        /// Up to where followers have told the leader in this epoch that they have everything durable.
+        /// The durable ends that followers have reported in this leader epoch.
         var told: [NodeID: Offset] = [:]
     }
 
@@ -123,15 +121,15 @@ final class PartitionSimulation {
     var elections = 0
     var lostDisks = 0
     var repairs = 0
-    /// How often the partition has got other replicas.
+    /// The number of reassignments.
     var reassignments = 0
-    /// How many questions followers have asked.
+    /// The number of fetches sent.
     var questions = 0
-    /// How often a follower was to leave the ISR although it had hours to catch up.
+    /// The number of ISR removals before the lag time had expired.
     var departures = 0
     private var checkedElection = LeaderEpoch.none
 
-    /// - Parameter isReassigned: whether the partition is given other replicas again and again.
+    /// - Parameter isReassigned: whether the partition is reassigned repeatedly.
     init(seed: UInt64, brokenRule: BrokenRule? = nil, isReassigned: Bool = false) throws {
         self.seed = seed
         self.brokenRule = brokenRule
@@ -184,7 +182,7 @@ final class PartitionSimulation {
 
     /// Runs until all has healed and the last record is everywhere.
     func run() throws {
-        // What a broken rule has not shown by some time after the last fault it won't show.
+        // A broken rule that has not shown soon after the last fault never will.
         let deadline = now + .seconds(brokenRule == nil ? 30 : 6)
         while let next = queue.popFirst() {
             now = next.time
@@ -213,7 +211,7 @@ final class PartitionSimulation {
 
     private func scheduleNextFault(_ id: NodeID) {
         schedule(.crash(id), in: randomDelay(100_000...2_500_000))
-        // Now and then the controller loses sight of a broker that is well.
+        // Occasionally the controller fences a healthy broker.
         if chance(60) { schedule(.fence(id), in: randomDelay(50_000...3_000_000)) }
         schedule(.cutOff(id), in: randomDelay(50_000...3_000_000))
     }
@@ -344,7 +342,7 @@ final class PartitionSimulation {
             case .leader(let leader): leader.checkInvariants()
             case .follower(let follower): follower.checkInvariants()
             }
-            // P6, P13: whatever a replica lets read is what was committed.
+            // P6, P13: a replica exposes only committed records.
             let readable = Int(replica.highWatermark.rawValue)
             guard readable <= committed.count else {
                 throw violation("\(id) has HW \(readable), committed are \(committed.count)")
@@ -353,11 +351,11 @@ final class PartitionSimulation {
                 replica.log.entries.count < readable
                     || replica.log.entries[readable - 1] != committed[readable - 1]
             {
-                throw violation("\(id) lets read other records than were committed")
+                throw violation("\(id) exposes records that differ from the committed ones")
             }
         }
-        // P1, P3: the disks of the ISR and the ELR hold everything committed, running or not. One that is
-        // lost or damaged can't, but does not lead.
+        // P1, P3: the disks of the ISR and ELR hold all committed records, running or not. A lost or corrupt one
+        // cannot, but does not lead.
         for id in controller.assignment.isr + controller.assignment.eligibleLeaderReplicas {
             guard let replica = replicas[id], !replica.isLost, replica.damage == nil else {
                 continue
@@ -375,7 +373,7 @@ final class PartitionSimulation {
         if controller.assignment.leaderEpoch != checkedElection {
             checkedElection = controller.assignment.leaderEpoch
             elections += 1
-            // One that died with its disk, or with damage in its log, leads nothing before it registers anew.
+            // A broker that died with a lost disk or a corrupt log leads nothing before it registers again.
             if let leader = controller.assignment.leader, let replica = replicas[leader],
                 replica.isUp || !(replica.isLost || replica.damage != nil),
                 !replica.log.holds(committed)
@@ -386,7 +384,7 @@ final class PartitionSimulation {
         if let found { throw violation(found) }
     }
 
-    /// The first thing wrong that was seen while handling an event.
+    /// The first violation seen while handling an event.
     var found: String?
 
     func report(_ message: @autoclosure () -> String) {

@@ -5,9 +5,9 @@ import HashTreeCollections
 import Metadata
 import Replication
 
-/// The active controller's real decisions about one partition, with a log that brokers follow.
+/// The real controller logic for one partition, with a metadata log that brokers follow.
 ///
-/// Its sessions are over as soon as they begin: when a broker is fenced is for the simulation to say.
+/// Sessions expire immediately, so the simulation decides when a broker is fenced.
 struct SimulatedController {
     /// What a broker knows once it has applied the metadata log up to some point.
     struct Image {
@@ -109,7 +109,7 @@ struct SimulatedController {
         }
     }
 
-    /// The broker says what it found out about its replica.
+    /// Applies a broker's report on its replica.
     mutating func report(
         _ replica: ReplicaReport.State, isLost: Bool = false, of broker: NodeID,
         epoch: BrokerEpoch
@@ -124,7 +124,7 @@ struct SimulatedController {
 
     var isBeingReassigned: Bool { state.image.partition(id)?.isBeingReassigned ?? false }
 
-    /// Begins to give the partition other replicas; none ends that.
+    /// Starts a reassignment; an empty list cancels it.
     mutating func reassign(to replicas: [NodeID]) throws {
         commit(
             try state.reassign([
