@@ -1,6 +1,4 @@
-/// Names a call that waits for its answer.
-///
-/// The coordinator's shell gives out the numbers, and none twice.
+/// Identifies a request that awaits its response; the coordinator's shell never reuses an id.
 package struct CallNumber: Hashable, Sendable {
     package var number: UInt64
 

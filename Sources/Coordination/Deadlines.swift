@@ -1,9 +1,9 @@
 package import Essentials
 internal import HeapModule
 
-/// What is to happen when: one moment for each name, which may be moved.
+/// A timer queue with one deadline per name.
 ///
-/// To move one to a later moment, as each heartbeat does, costs no more than a look into a dictionary.
+/// Postponing a deadline, as every heartbeat does, costs only a dictionary lookup.
 package struct Deadlines<Name: Hashable & Sendable>: Sendable {
     private struct Entry: Comparable, Sendable {
         var time: MonotonicTime
@@ -19,12 +19,12 @@ package struct Deadlines<Name: Hashable & Sendable>: Sendable {
 
     private struct Moment: Sendable {
         var due: MonotonicTime
-        /// Of the entry that stands for it in the heap, at `due` or before.
+        /// The time of this deadline's heap entry, at or before `due`.
         var entryTime: MonotonicTime
         var entryNumber: UInt64
     }
 
-    /// Has entries of names that were cancelled or moved, too.
+    /// Also holds stale entries of cancelled or moved deadlines.
     private var heap = Heap<Entry>()
     private var moments: [Name: Moment] = [:]
     private var lastNumber: UInt64 = 0
@@ -49,10 +49,10 @@ package struct Deadlines<Name: Hashable & Sendable>: Sendable {
         dropVoidEntries()
     }
 
-    /// The first moment; exact after `settle`, and never too late.
+    /// The earliest deadline: exact after `normalize`, otherwise possibly early.
     package var next: MonotonicTime? { moments.isEmpty ? nil : heap.min?.time }
 
-    /// Takes out the first name whose moment has come.
+    /// Removes and returns the first name whose deadline has passed.
     package mutating func removeFirst(until now: MonotonicTime) -> Name? {
         settle()
         guard let first = heap.min, first.time <= now else { return nil }
@@ -61,7 +61,7 @@ package struct Deadlines<Name: Hashable & Sendable>: Sendable {
         return first.name
     }
 
-    /// Brings the first entry in line with its moment.
+    /// Drops or updates stale entries until the top of the heap is accurate.
     package mutating func settle() {
         while let first = heap.min {
             guard let moment = moments[first.name], moment.entryNumber == first.number else {
@@ -74,7 +74,7 @@ package struct Deadlines<Name: Hashable & Sendable>: Sendable {
         }
     }
 
-    /// Keeps the heap from growing with what was cancelled long before its time.
+    /// Bounds the heap when deadlines are cancelled long before they are due.
     private mutating func dropVoidEntries() {
         guard heap.count > 2 * moments.count + 64 else { return }
         heap = Heap(heap.unordered.filter { moments[$0.name]?.entryNumber == $0.number })

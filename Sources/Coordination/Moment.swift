@@ -1,10 +1,10 @@
 package import Essentials
 
-/// The time that a coordinator is handed with each step.
+/// The time passed to each step of a coordinator.
 package struct Moment: Equatable, Sendable {
-    /// For whatever runs out.
+    /// For timeouts.
     package var now: MonotonicTime
-    /// Milliseconds since 1970, for what is written down or shown.
+    /// Milliseconds since 1970, for stored or displayed timestamps.
     package var wallClock: Int64
 
     package init(now: MonotonicTime, wallClock: Int64) {

@@ -1,23 +1,22 @@
 package import Essentials
 
-/// The longest name of a group, a member, an instance or a transactional id, in bytes of UTF-8.
+/// The maximum length of a group, member, instance or transactional id, in UTF-8 bytes.
 private let maxNameBytes = 255
 
 extension Unicode.Scalar {
-    /// Whether a terminal or a line of a log would obey the character rather than show it.
+    /// Whether this is a C0 or C1 control character, which is unsafe in terminals and logs.
     package var isControl: Bool { value < 0x20 || (0x7f...0x9f).contains(value) }
 }
 
 /// - Throws: `INVALID_GROUP_ID`.
 package func checkGroupName(_ name: String) throws(Failure) {
     guard !name.isEmpty else {
-        throw Failure(.invalidGroupID, "say which group: its name is empty")
+        throw Failure(.invalidGroupID, "the group id must not be empty")
     }
     guard isSaneName(name) else {
         throw Failure(
             .invalidGroupID,
-            "a group's name has at most \(maxNameBytes) bytes and no control characters; "
-                + "choose another name")
+            "a group id must have at most \(maxNameBytes) bytes and no control characters")
     }
 }
 
@@ -26,8 +25,8 @@ package func checkMemberNames(_ names: String?...) throws(Failure) {
     for case let name? in names where !isSaneName(name) {
         throw Failure(
             .invalidRequest,
-            "the ids of members and instances, and the names of racks and assignors, have at most "
-                + "\(maxNameBytes) bytes and no control characters; choose another one")
+            "member ids, instance ids, rack names and assignor names must have at most "
+                + "\(maxNameBytes) bytes and no control characters")
     }
 }
 
@@ -36,7 +35,7 @@ package func checkTransactionalID(_ id: String) throws(Failure) {
     guard !id.isEmpty, isSaneName(id) else {
         throw Failure(
             .invalidRequest,
-            "a transactional id has 1 to \(maxNameBytes) bytes and no control characters; choose another one"
+            "a transactional id must have 1 to \(maxNameBytes) bytes and no control characters"
         )
     }
 }
@@ -45,11 +44,12 @@ private func isSaneName(_ name: String) -> Bool {
     name.utf8.count <= maxNameBytes && !name.unicodeScalars.contains(where: \.isControl)
 }
 
-/// The partition of an internal topic whose leader coordinates a group or a transactional id, as Kafka's clients and
-/// tools find it: by Java's hash code of the name.
+/// Returns the internal topic partition whose leader coordinates a group or transactional id.
+///
+/// Like Kafka, it uses the Java hash code of the name.
 package func coordinatingPartition(of name: String, count: Int) -> Int32 {
     var hash: Int32 = 0
     for unit in name.utf16 { hash = hash &* 31 &+ Int32(unit) }
-    // Java's `abs` of the smallest number would be negative, so Kafka takes 0 for it.
+    // Kafka maps `Int32.min`, which has no absolute value, to 0.
     return hash == .min ? 0 : Int32(Int(abs(hash)) % count)
 }

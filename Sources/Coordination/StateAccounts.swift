@@ -1,9 +1,9 @@
 package import Essentials
 
-/// Who owns each group or transactional id of one coordinator, and what it is charged to a `StateQuota` (X5).
+/// Tracks the owner and the `StateQuota` charge of each group or transactional id of one coordinator (X5).
 ///
-/// An entity belongs to the principal that last made it grow. So a client is never refused for another principal's limit,
-/// and state whose owner is not stored, which is `User:ANONYMOUS`'s, passes to those who use it.
+/// An entity belongs to the principal that last grew it, so no client is rejected for another principal's limit. State
+/// without a stored owner belongs to `User:ANONYMOUS` until a principal grows it.
 package struct StateAccounts: Sendable {
     private struct Account: Sendable {
         var owner = Principal.anonymous
@@ -21,16 +21,14 @@ package struct StateAccounts: Sendable {
     package func owner(of name: String) -> Principal { accounts[name]?.owner ?? .anonymous }
     package func bytes(of name: String) -> Int { accounts[name]?.bytes ?? 0 }
 
-    /// How much of its limit the entity's owner uses; 1 is all of it.
+    /// The fraction of its limit that the entity's owner uses.
     package func fill(of name: String) -> Double { fill(for: owner(of: name)) }
     package func fill(for principal: Principal) -> Double { quota?.fill(for: principal) ?? 0 }
 
-    /// Lets an entity grow, which makes it the caller's.
+    /// Admits growth of an entity and transfers it to the caller; `charge` must follow in the same step.
     ///
-    /// `charge` must follow in the same step.
-    ///
-    /// - Parameter caller: `nil` if the coordinator acts by itself, for the owner.
-    /// - Throws: a failure with `code` if the growth does not fit.
+    /// - Parameter caller: `nil` if the coordinator acts on the owner's behalf.
+    /// - Throws: a failure with `code` if the growth exceeds the quota.
     package mutating func admit(
         _ growth: Int, to name: String, by caller: Principal?, isNew: Bool = false,
         mayOverdraw: Bool = false, else code: ErrorCode
@@ -45,7 +43,7 @@ package struct StateAccounts: Sendable {
         setOwner(owner, of: name)
     }
 
-    /// Gives an entity to a principal without a check, as when its records are replayed.
+    /// Transfers an entity without a quota check, as during replay.
     package mutating func setOwner(_ owner: Principal, of name: String) {
         let account = accounts[name] ?? Account()
         guard owner != account.owner else { return }
@@ -54,14 +52,14 @@ package struct StateAccounts: Sendable {
         accounts[name] = Account(owner: owner, bytes: account.bytes)
     }
 
-    /// Records the size of an entity; with 0 it is forgotten.
+    /// Records the size of an entity; 0 removes its account.
     package mutating func charge(_ bytes: Int, for name: String) {
         let account = accounts[name] ?? Account()
         quota?.add(bytes - account.bytes, to: account.owner)
         accounts[name] = bytes == 0 ? nil : Account(owner: account.owner, bytes: bytes)
     }
 
-    /// Frees everything, and charges nothing from now on.
+    /// Releases all charges and stops charging.
     package mutating func close() {
         for account in accounts.values { quota?.add(-account.bytes, to: account.owner) }
         (quota, accounts) = (nil, [:])
@@ -69,6 +67,6 @@ package struct StateAccounts: Sendable {
 }
 
 extension String {
-    /// About the memory that the string takes as an element of a collection.
+    /// The estimated memory of the string as a collection element.
     package var footprint: Int { utf8.count > 15 ? 64 + utf8.count : 16 }
 }

@@ -1,16 +1,16 @@
 package import Essentials
 internal import Synchronization
 
-/// A broker's limit on the memory for one kind of state that clients create, and each principal's part of it (X5).
+/// A broker's memory limit for one kind of client-created state, in total and per principal (X5).
 ///
-/// All coordinators or replicas of a broker share one, from any thread. They `check` before their state grows, and `add`
-/// whatever they hold, also above the limit: stored state always loads. Sizes are estimates of resident memory.
+/// Thread-safe and shared by all coordinators or replicas of a broker. They call `check` before their state grows, and
+/// `add` even above the limit, so that stored state always loads. Sizes are estimates of resident memory.
 package final class StateQuota: Sendable {
     package struct Limit: Equatable, Sendable {
         package var bytes: Int
         /// How much of `bytes` one principal may use.
         package var percentPerPrincipal: Int
-        /// Whether that also holds for `User:ANONYMOUS`, which without security is every client.
+        /// Whether the per-principal limit applies to `User:ANONYMOUS`, which is every client when security is off.
         package var restrictsAnonymous: Bool
 
         package init(bytes: Int, percentPerPrincipal: Int = 100, restrictsAnonymous: Bool = false) {
@@ -31,10 +31,10 @@ package final class StateQuota: Sendable {
         /// The sum of `counted(of:)`.
         var counted = 0
 
-        /// What a principal's state counts against the broker's limit.
+        /// Returns the bytes of a principal that count against the broker's limit.
         ///
-        /// A failover can take a principal beyond its part, and that must not block the others. `User:ANONYMOUS` counts in
-        /// full, because it inherits all state whose owner is not stored.
+        /// X5: a failover can push a principal over its own limit, and that must not block others. `User:ANONYMOUS`
+        /// counts in full, because it inherits all state without a stored owner.
         func counted(of principal: Principal) -> Int {
             let bytes = byPrincipal[principal] ?? 0
             return principal == .anonymous ? bytes : min(bytes, limit.bytes(of: principal))
@@ -43,15 +43,15 @@ package final class StateQuota: Sendable {
 
     /// The name of the setting that holds the limit.
     package let setting: String
-    /// What the state is, in the plural: "groups".
+    /// A plural noun for the state, such as "groups".
     package let subject: String
     private let keepsReserve: Bool
     private let onRefusal: @Sendable (Failure) -> Void
     // A lock, because coordinators and replicas live on different event loops.
     private let usage: Mutex<Usage>
 
-    /// - Parameter keepsReserve: new entities are refused at two thirds of the limit. The rest is for those that exist,
-    ///   and holds what a broker takes over when one of three fails.
+    /// - Parameter keepsReserve: rejects new entities at two thirds of the limit. The rest is reserved for existing
+    ///   entities and for the state taken over when one of three brokers fails.
     package init(
         _ subject: String, setting: String, limit: Limit, keepsReserve: Bool = false,
         onRefusal: @escaping @Sendable (Failure) -> Void = { _ in }
@@ -77,7 +77,7 @@ package final class StateQuota: Sendable {
         }
     }
 
-    /// Charges a principal; negative bytes are freed.
+    /// Charges a principal; a negative amount releases bytes.
     package func add(_ bytes: Int, to principal: Principal) {
         guard bytes != 0 else { return }
         usage.withLock { usage in
@@ -87,13 +87,13 @@ package final class StateQuota: Sendable {
         }
     }
 
-    /// Refuses growth that does not fit.
+    /// Rejects growth that exceeds the quota.
     ///
     /// - Parameters:
-    ///   - adopted: bytes that pass from another principal to this one.
-    ///   - isNew: the growth creates an entity.
-    ///   - mayOverdraw: a refusal would harm clients that were admitted before, so it comes only at twice the limit.
-    /// - Throws: a failure with `code`, which names the setting.
+    ///   - adopted: bytes transferred from another principal to this one.
+    ///   - isNew: whether the growth creates an entity.
+    ///   - mayOverdraw: doubles the limit, for growth whose rejection would break already admitted clients.
+    /// - Throws: a failure with `code` that names the setting.
     package func check(
         _ growth: Int, adopting adopted: Int = 0, isNew: Bool = false, mayOverdraw: Bool = false,
         for principal: Principal, else code: ErrorCode
@@ -116,7 +116,7 @@ package final class StateQuota: Sendable {
         throw failure
     }
 
-    /// The fraction that is used of the principal's part or of the broker's limit, whichever is larger.
+    /// Returns the used fraction of the principal's limit or of the broker's, whichever is larger.
     package func fill(for principal: Principal) -> Double {
         let (limit, own, all) = snapshot(of: principal)
         return max(
@@ -124,7 +124,7 @@ package final class StateQuota: Sendable {
             Double(all) / Double(max(1, limit.bytes)))
     }
 
-    /// A finding for `millrace cluster health`, from nine tenths of the usage at which refusals begin.
+    /// A finding for `millrace cluster health` once usage reaches 90% of the rejection threshold.
     package var problem: String? {
         let usage = usage.withLock { $0 }
         let isNear = { (used: Int, limit: Int) in used >= self.usable(limit, isNew: true) / 10 * 9 }
@@ -147,15 +147,15 @@ package final class StateQuota: Sendable {
     private func describe(_ used: Int, of principal: Principal?, limit: Int) -> String {
         let owner = principal.map { " of \($0)" } ?? ""
         let reserve =
-            keepsReserve ? ", and new ones are refused at \(usable(limit, isNew: true))" : ""
+            keepsReserve ? ", and new ones are rejected at \(usable(limit, isNew: true))" : ""
         let settings = principal == nil ? setting : "\(setting) or max.percent.per.principal"
         return "the \(subject)\(owner) use \(used) of \(limit) bytes at this broker\(reserve); "
-            + "have clients keep fewer, or raise \(settings)"
+            + "reduce their number, or raise \(settings)"
     }
 }
 
 extension Principal {
-    /// The principal as an owner of state, whose name is repeated in records and so is cut off.
+    /// The principal with its name truncated, because an owner is repeated in every record.
     package var asOwner: Principal {
         guard name.utf8.count > 200 else { return self }
         return Principal(name: String(String.UnicodeScalarView(name.unicodeScalars.prefix(200))))

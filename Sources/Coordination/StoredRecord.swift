@@ -1,16 +1,16 @@
 package import Essentials
 package import SwiftProtobuf
 
-/// A record of a coordinator as it lies in the log: the newest of each key counts.
+/// A coordinator record as stored in the compacted log, where the latest value of each key wins.
 ///
-/// A key begins with two bytes that say what kind of record it is. Coordinators pass over kinds that they do not know.
+/// The first two bytes of the key identify the record kind. Coordinators skip unknown kinds.
 package struct StoredRecord: Equatable, Sendable {
     package var key: [UInt8]
-    /// `nil` removes the key.
+    /// `nil` is a tombstone.
     package var value: [UInt8]?
-    /// For committed offsets, whose format is Kafka's and has names only; kept in the header `topic-id`.
+    /// The `topic-id` header of a committed offset, since Kafka's format has only topic names.
     package var topicID: TopicID?
-    /// Who is charged for the group or transactional id; kept in the header `owner`.
+    /// The `owner` header: the principal charged for the group or transactional id.
     package var owner = Principal.anonymous
 
     package init(key: [UInt8], value: [UInt8]?, topicID: TopicID? = nil) {
@@ -37,7 +37,7 @@ package struct StoredRecord: Equatable, Sendable {
 }
 
 extension Message {
-    /// The message as the value of a record.
+    /// The message serialized as a record value.
     package var storedBytes: [UInt8] {
         do {
             return try serializedBytes()

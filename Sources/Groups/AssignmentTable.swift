@@ -1,15 +1,14 @@
 import Essentials
 
-/// An `AssignmentProblem` in an order that does not depend on its own, with numbers for members, topics and
-/// partitions.
+/// An `AssignmentProblem` in canonical order, with members, topics and partitions replaced by indexes.
 struct AssignmentTable {
-    /// Those with an instance id come first, by that: a restart gives them a new id, but not a new place.
+    /// Static members come first, sorted by instance id, so a restart does not change their position.
     let members: [AssignmentProblem.Member]
-    /// By name, so that people can follow who gets what.
+    /// Sorted by name, which makes assignments predictable.
     let topics: [GroupTopic]
     /// For each topic, the members that subscribe to it, in ascending order.
     let subscribers: [[Int]]
-    /// The number of each topic's first partition, and at the end that of all partitions.
+    /// The index of each topic's first partition, followed by the total partition count.
     private let firstPartitions: [Int]
     private let topicNumbers: [TopicID: Int]
     let racks: @Sendable (TopicPartition) -> Set<String>
@@ -49,10 +48,9 @@ struct AssignmentTable {
             topic: topics[topic].id, partition: Int32(number - firstPartitions[topic]))
     }
 
-    /// Who has each partition by the last assignment.
+    /// Returns each partition's owner in the previous assignment.
     ///
-    /// Nobody has what is gone, or what its owner does not subscribe to any more. Of several owners the first one
-    /// counts.
+    /// Ignores deleted partitions and topics that the owner has unsubscribed from. Of several owners, the first wins.
     func currentOwners() -> [Int?] {
         var owners = [Int?](repeating: nil, count: partitionCount)
         for (member, value) in members.enumerated() {
@@ -68,7 +66,7 @@ struct AssignmentTable {
         return owners
     }
 
-    /// The partitions of each member in ascending order, by their owners' numbers.
+    /// Converts owner indexes to a sorted list of partitions per member id.
     func shares(_ owners: [Int?]) -> [String: [TopicPartition]] {
         var shares = [[TopicPartition]](repeating: [], count: members.count)
         for topic in topics.indices.sorted(by: { topics[$0].id < topics[$1].id }) {

@@ -1,14 +1,14 @@
 package import Essentials
 
-/// The partitions of a group that are to be shared out, and those who may have them.
+/// The input of an assignor: a group's members and subscribed topics.
 package struct AssignmentProblem: Sendable {
     package struct Member: Equatable, Sendable {
         package var id: String
-        /// Its place among the members does not change with a restart.
+        /// The instance id, which keeps the member's position stable across restarts.
         package var instance: String?
         package var rack: String?
         package var topics: Set<TopicID>
-        /// What it has by the last assignment; may name partitions that are gone, or that others have too.
+        /// The previous assignment, which may include deleted partitions or overlap with other members'.
         package var current: [TopicPartition]
 
         package init(
@@ -24,9 +24,9 @@ package struct AssignmentProblem: Sendable {
     }
 
     package var members: [Member]
-    /// Those that at least one member subscribes to.
+    /// The topics with at least one subscriber.
     package var topics: [GroupTopic]
-    /// The racks with a replica of each partition; asked only where members have racks.
+    /// Returns the racks with a replica of a partition; called only if members have racks.
     package var racks: @Sendable (TopicPartition) -> Set<String>
 
     package init(
@@ -39,19 +39,18 @@ package struct AssignmentProblem: Sendable {
     }
 }
 
-/// How a coordinator shares out partitions: each one to exactly one of the members that subscribe to its topic
-/// (G2), whatever the order of members and topics.
+/// A server-side assignor.
+///
+/// G2: each partition goes to exactly one subscriber of its topic, independent of the order of members and topics.
 package enum Assignor: String, Sendable, CaseIterable {
-    /// Equal shares, and everybody keeps as much as possible of what they have; then, as many partitions as
-    /// possible have a replica in their member's rack.
+    /// Optimizes for balance, then stickiness, then rack locality.
     case uniform
-    /// Neighbouring partitions of each topic, so that partitions of equal number in several topics go to the same
-    /// member.
+    /// Assigns a contiguous range of each topic, which co-locates equally numbered partitions of different topics.
     case range
-    /// One after the other over all topics.
+    /// Assigns partitions in rotation across all topics.
     case roundRobin = "round-robin"
 
-    /// The partitions of each member; every member has an entry.
+    /// Returns the partitions of each member, with an entry for every member.
     package func assign(_ problem: AssignmentProblem) -> [String: [TopicPartition]] {
         let table = AssignmentTable(problem)
         let owners =
@@ -82,7 +81,7 @@ package enum Assignor: String, Sendable, CaseIterable {
         var owners = [Int?](repeating: nil, count: table.partitionCount)
         var turn = 0
         for (topic, members) in table.subscribers.enumerated() where !members.isEmpty {
-            // Whose turn it is may not subscribe to this topic: then it is the next one's who does.
+            // Skip to the next member that subscribes to this topic.
             var place = members.firstIndex { $0 >= turn } ?? members.count
             for partition in table.partitions(of: topic) {
                 if place == members.count { place = 0 }

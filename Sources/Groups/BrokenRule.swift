@@ -1,27 +1,27 @@
-/// Safety rules that tests can switch off, to show that the simulator notices.
+/// Safety rules that tests can disable to prove that the simulator detects the violation.
 ///
-/// Only debug builds, which is to say tests, have the switch: `GroupSettings.brokenRule`.
+/// The switch, `GroupSettings.brokenRule`, exists only in debug builds.
 package enum BrokenRule: String, Sendable, CaseIterable {
-    /// A partition goes to its next member before the last one has given it up.
+    /// A partition is reassigned before its previous owner has revoked it.
     case handOverBeforeRelease
-    /// A partition that is being given up counts as free when the partitions are shared out again.
+    /// A partition pending revocation counts as unowned.
     case revokingForgotten
-    /// What a member says it has counts as given up even if it had not heard of its newest partitions.
+    /// Owned partitions reported with a stale member epoch complete a revocation.
     case oldReportsRelease
-    /// What classic members read by a topic's name, and the coordinator has yet to hear of, counts as free.
+    /// Partitions that classic members consume by topic name count as unowned if the topic is unknown here.
     case namesForgotten
-    /// Commits are taken from anybody, for any partition.
+    /// Commits are accepted from any client for any partition.
     case commitsNotFenced
-    /// A member that is not heard of keeps its partitions.
+    /// Sessions never expire.
     case sessionsNeverEnd
-    /// Members have no time to be heard of by a new coordinator.
+    /// A new coordinator expires all sessions immediately.
     case sessionsNotRenewedAtTakeover
-    /// A new coordinator begins to count epochs anew.
+    /// A new coordinator resets the group epoch.
     case epochsRestartAtTakeover
-    /// A topic that is made again goes on where the deleted one of its name was.
+    /// A recreated topic inherits the offsets of the deleted one.
     case offsetsInherited
-    /// A second member with the same instance id takes over from one that lives.
+    /// A member replaces a live member with the same instance id.
     case instanceTakenFromLiving
-    /// A commit is answered before it is on record. For the shell around the coordinator.
+    /// The coordinator's shell responds to an offset commit before its record is committed.
     case answerBeforeCommit
 }

@@ -1,4 +1,4 @@
-/// A set of Unicode characters, as regular expressions describe them.
+/// A regular expression character class.
 struct CharacterRanges: Equatable, Sendable {
     /// In ascending order, without overlaps.
     private(set) var ranges: [ClosedRange<UInt32>]
@@ -21,7 +21,7 @@ struct CharacterRanges: Equatable, Sendable {
         ranges = [character.value...character.value]
     }
 
-    /// The characters of `text`, two by two the first and last of a range.
+    /// Parses `text` as pairs of first and last characters.
     private init(pairs text: String) {
         let ends = text.unicodeScalars.map(\.value)
         self.init(
@@ -33,7 +33,7 @@ struct CharacterRanges: Equatable, Sendable {
     static let word = CharacterRanges(pairs: "09AZaz__")
     static let space = CharacterRanges(pairs: "\t\n\u{C}\r  ")
 
-    /// A class by its name in `[[:name:]]`.
+    /// Returns the class `[[:name:]]`.
     static func posix(_ name: String) -> CharacterRanges? {
         switch name {
         case "alnum": CharacterRanges(pairs: "09AZaz")
@@ -70,7 +70,7 @@ struct CharacterRanges: Equatable, Sendable {
         return CharacterRanges(gaps)
     }
 
-    /// With the small letters of its capital ones, and the other way round; names of topics are ASCII.
+    /// The set extended with the opposite case of its letters; topic names are ASCII.
     var ignoringCase: CharacterRanges {
         let capitals: ClosedRange<UInt32> = 0x41...0x5A
         let small: ClosedRange<UInt32> = 0x61...0x7A

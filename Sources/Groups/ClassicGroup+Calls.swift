@@ -1,9 +1,9 @@
 internal import Coordination
 internal import Essentials
 
-/// The most that a member may say of itself, over all assignors that it knows.
+/// The maximum size of a member's metadata, summed over its protocols.
 private let maxMetadataBytes = 1 << 20
-/// The most that all members of a group may say together: their leader is told all of it at once.
+/// The maximum metadata size of all members, which the leader receives in one response.
 private let maxGroupBytes = 64 << 20
 
 extension ClassicJoin {
@@ -13,7 +13,7 @@ extension ClassicJoin {
         guard !protocolType.isEmpty, !protocols.isEmpty else {
             throw Failure(
                 .inconsistentGroupProtocol,
-                "a member needs a protocol type, and an assignor or more")
+                "a member must specify a protocol type and at least one assignor")
         }
         let size = protocolType.utf8.count + protocols.byteCount
         guard size <= maxMetadataBytes else {
@@ -24,7 +24,7 @@ extension ClassicJoin {
         }
     }
 
-    /// Puts what the member says of itself in the place of what it said before.
+    /// Replaces the member's metadata with that of this request.
     func update(_ member: inout GroupMember) {
         member.client = client
         member.sessionTimeout = sessionTimeout
@@ -42,7 +42,7 @@ extension [ClassicProtocol] {
 extension ClassicGroup {
     // MARK: Join
 
-    /// Answers at once, or when the next generation begins.
+    /// Handles JoinGroup, responding immediately or when the next generation starts.
     mutating func join(
         _ request: ClassicJoin, _ call: CallNumber, _ context: inout StepContext
     ) throws(Failure) {
@@ -71,7 +71,7 @@ extension ClassicGroup {
             sessionTimeout: request.sessionTimeout, rebalanceTimeout: request.rebalanceTimeout)
         member.instance = instance
         request.update(&member)
-        // A newcomer has been charged the least for a member.
+        // A pending member has already been charged the minimum footprint.
         try context.admit(member.footprint - (id.isEmpty ? 0 : Footprint.member), to: name)
         if id.isEmpty, instance == nil, request.requiresKnownMemberID {
             let id = context.newMemberID(for: request.client)
@@ -121,13 +121,13 @@ extension ClassicGroup {
         throw .fencedInstance(instance, of: name)
     }
 
-    /// The member's join waits, during which it counts as alive.
+    /// Parks the member's JoinGroup; its session cannot expire meanwhile.
     private mutating func wait(
         _ id: String, _ call: CallNumber, _ context: inout StepContext
     ) {
         context.deadlines.cancel(.session(memberName(id)))
         if let lost = joins.updateValue(call, forKey: id) {
-            let reason = Failure(.rebalanceInProgress, "member '\(id)' has sent its join again")
+            let reason = Failure(.rebalanceInProgress, "member '\(id)' has resent JoinGroup")
             context.output.answers.append((lost, .failure(reason)))
         }
     }
@@ -168,7 +168,7 @@ extension ClassicGroup {
         gatherOrPrepare(&context)
     }
 
-    /// A process with a known instance id has started again: it has the place of the one before it.
+    /// Replaces a static member with the restarted process that has its instance id (G7).
     private mutating func replaceStatic(
         _ old: String, by request: ClassicJoin, _ call: CallNumber, _ context: inout StepContext
     ) {
@@ -220,7 +220,7 @@ extension ClassicGroup {
             context.output.answers.append((call, .success(synced(id))))
         case .completing:
             if id == terms.leader { try context.admit(growth(by: request.assignments), to: name) }
-            // Heartbeats can't pass a sync that waits, so it counts as one for as long.
+            // A parked SyncGroup blocks the member's heartbeats, so suspend its session.
             context.deadlines.cancel(.session(memberName(id)))
             if let lost = syncs.updateValue(call, forKey: id) {
                 context.output.answers.append((lost, .failure(.rebalancing(name))))
@@ -273,21 +273,23 @@ extension ClassicGroup {
         }
     }
 
-    /// Whether a call of the member waits for its answer, so that it can't be heard of.
+    /// Returns whether the member has a parked request, and therefore cannot send heartbeats.
     private func isWaiting(_ id: String) -> Bool { joins[id] != nil || syncs[id] != nil }
 
+    /// G4: rejects unknown members and stale generations.
+    ///
     /// - Throws: `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID` or `ILLEGAL_GENERATION`.
     func check(_ id: ClassicMemberID) throws(Failure) {
         try checkInstance(id.member, id.instance)
         guard let member = members[id.member] else { throw .unknownMember(id.member, of: name) }
-        // While all join anew, each is still in the generation that it joined last.
+        // While a rebalance is being prepared, each member is still in the generation it last joined.
         let isCurrent = member.epoch == head.epoch || phase == .preparing
         guard id.generation == member.epoch, isCurrent else {
             throw .illegalGeneration(id.generation, of: name, now: head.epoch)
         }
     }
 
-    /// Whether some member may read the topic: who is no consumer may read any.
+    /// Returns whether a member may be reading the topic; members of other protocol types may read any.
     func subscribes(to topic: String) -> Bool {
         members.values.contains { member in
             terms.protocolType != ConsumerProtocol.type
@@ -295,7 +297,7 @@ extension ClassicGroup {
         }
     }
 
-    /// Whether some member certainly reads the topic.
+    /// Returns whether a member is known to subscribe to the topic.
     func consumes(_ topic: String) -> Bool {
         terms.protocolType == ConsumerProtocol.type
             && members.values.contains {
@@ -303,7 +305,7 @@ extension ClassicGroup {
             }
     }
 
-    /// Commits are taken until a generation has begun, and again when its assignment is there.
+    /// Validates the committer; commits are rejected between the start of a generation and its assignment.
     mutating func checkCommit(
         _ request: OffsetCommitRequest, _ context: inout StepContext
     ) throws(Failure) {

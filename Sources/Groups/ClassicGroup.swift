@@ -1,22 +1,22 @@
 internal import Coordination
 internal import Essentials
 
-/// The members of a group that share out its partitions themselves: Kafka's classic protocol.
+/// A group that uses Kafka's classic protocol, in which the members compute the assignment.
 ///
-/// All members join, one of them is the leader and assigns, and each syncs to get its part. That is a generation.
-/// Whatever changes, they join again:
+/// In each generation all members join, the leader assigns, and each member syncs to get its assignment. Any change
+/// starts a rebalance. The phases are:
 ///
-/// - `empty`: no members. The first one begins to gather.
-/// - `gathering`: the first members of an empty group wait for more, so that one generation is enough.
-/// - `preparing`: the members are to join again. It ends when all have, or when their time for it is over.
-/// - `completing`: everybody has joined, and the leader's assignment is waited for.
-/// - `stable`: the members have their parts.
+/// - `empty`: no members. The first join moves to `initialDelay`.
+/// - `initialDelay`: the first members wait for more, to avoid repeated rebalances.
+/// - `preparing`: waits until all members have rejoined or the rebalance timeout expires.
+/// - `completing`: waits for the leader's assignment.
+/// - `stable`: the assignment is known.
 ///
-/// Calls that have to wait are kept in `joins` and `syncs`.
+/// Parked requests are kept in `joins` and `syncs`.
 struct ClassicGroup: Sendable {
     enum Phase: Equatable, Sendable {
         case empty
-        /// At most until `latest`, however many come.
+        /// Each join extends the delay, at most until `latest`.
         case gathering(latest: MonotonicTime)
         case preparing
         case completing
@@ -26,18 +26,18 @@ struct ClassicGroup: Sendable {
     let name: String
     var head: GroupHead
     var phase = Phase.empty
-    /// A member's epoch is the generation that it joined last.
+    /// A member's epoch is the generation it last joined.
     var members: [String: GroupMember] = [:]
-    /// The member that has each instance id.
+    /// Member ids by instance id.
     var instances: [String: String] = [:]
     var joins: [String: CallNumber] = [:]
     var syncs: [String: CallNumber] = [:]
-    /// Ids that were given to clients which have yet to join with them.
+    /// Member ids issued to clients that have not yet joined with them (KIP-394).
     var newcomers: Set<String> = []
 
     var isHeadChanged = false
     var changedMembers: Set<String> = []
-    /// As of the last `settle`.
+    /// As of the last `finishStep`.
     private(set) var footprint = 0
 
     init(name: String, head: GroupHead = GroupHead()) {
@@ -45,7 +45,7 @@ struct ClassicGroup: Sendable {
         self.head = head
     }
 
-    /// The group as the log has it; its members have a whole session to be heard of.
+    /// Restores a group from the log and restarts its members' sessions.
     init(
         name: String, head: GroupHead, members: [String: GroupMember],
         _ context: inout StepContext
@@ -65,8 +65,7 @@ struct ClassicGroup: Sendable {
         }
     }
 
-    /// The group after the last member has left for whom the coordinator shared out the partitions: the others
-    /// are to join again, and share them out themselves.
+    /// Downgrades a consumer group whose last KIP-848 member has left, and starts a rebalance.
     init(_ group: ConsumerGroup, _ context: inout StepContext) {
         self.init(name: group.name, head: group.head)
         head.epoch = head.epoch.nextEpoch
@@ -86,7 +85,7 @@ struct ClassicGroup: Sendable {
         prepare(&context)
     }
 
-    /// Whoever waits is to join again: another protocol goes on with the group.
+    /// Fails all parked requests with `REBALANCE_IN_PROGRESS`, before the group is converted or removed.
     func dismissCalls(_ context: inout StepContext) {
         for calls in [joins, syncs] {
             for (_, call) in calls.sorted(by: { $0.key < $1.key }) {
@@ -97,14 +96,14 @@ struct ClassicGroup: Sendable {
         context.deadlines.cancel(.round(group: name))
     }
 
-    /// Whether nothing but ids was ever given out, and those are void.
+    /// Whether the group has never had a generation, and has no members or pending members.
     var isVoid: Bool { head.epoch == 0 && members.isEmpty && newcomers.isEmpty }
 
     var terms: GroupHead.Classic { head.classic ?? GroupHead.Classic(protocolType: "") }
 
     func memberName(_ id: String) -> MemberName { MemberName(group: name, member: id) }
 
-    /// Ends a step: what has changed is written.
+    /// Emits the records for this step's changes.
     mutating func settle(_ context: inout StepContext) {
         context.write(name, isHeadChanged ? head : nil, members, changed: changedMembers)
         isHeadChanged = false
@@ -118,7 +117,7 @@ struct ClassicGroup: Sendable {
         }
     }
 
-    /// What the members take in addition once the coordinator assigns their partitions.
+    /// The additional memory that the members need after an upgrade to a consumer group.
     var growthAsConsumerGroup: Int {
         members.values.reduce(0) { sum, member in
             let topics = member.classicSubscription?.topics.reduce(0) { $0 + $1.footprint } ?? 0
@@ -130,14 +129,14 @@ struct ClassicGroup: Sendable {
 
     mutating func insert(_ id: String, _ new: GroupMember) {
         var member = new
-        // Only a log with damage gives an instance id to two members.
+        // G7: one member per instance id. Only a corrupt log has a duplicate.
         if let instance = member.instance, instances[instance] != nil { member.instance = nil }
         members[id] = member
         if let instance = member.instance { instances[instance] = id }
         head.emptySince = 0
     }
 
-    /// Takes out a member, with what it waits for.
+    /// Removes a member and fails its parked requests.
     mutating func remove(_ id: String, because reason: Failure, _ context: inout StepContext) {
         newcomers.remove(id)
         context.deadlines.cancel(.session(memberName(id)))
@@ -149,7 +148,7 @@ struct ClassicGroup: Sendable {
         changedMembers.insert(id)
     }
 
-    /// A member is gone for good.
+    /// Removes a member and rebalances the group.
     mutating func end(_ id: String, because reason: Failure, _ context: inout StepContext) {
         let wasMember = members[id] != nil
         remove(id, because: reason, &context)
@@ -170,9 +169,9 @@ struct ClassicGroup: Sendable {
         context.deadlines.set(.session(memberName(id)), to: context.now + member.sessionTimeout)
     }
 
-    // MARK: Rounds
+    // MARK: Rebalancing
 
-    /// The members are to join again.
+    /// Enters the `preparing` phase, in which all members must rejoin.
     mutating func prepare(_ context: inout StepContext) {
         let reason = Failure.rebalancing(name)
         for (id, call) in syncs.sorted(by: { $0.key < $1.key }) {
@@ -180,8 +179,8 @@ struct ClassicGroup: Sendable {
             renewSession(of: id, &context)
         }
         syncs = [:]
-        // G8: the log must say that the assignment is out of date. Otherwise the next coordinator would find a stable
-        // group, in which nobody has the partitions of a member that was removed.
+        // G8: the group must become stable again, so record that the assignment is stale. Otherwise the next
+        // coordinator would load a stable group in which a removed member's partitions have no owner.
         if head.assignmentEpoch == head.epoch, head.epoch > 0 {
             head.assignmentEpoch = head.epoch - 1
             isHeadChanged = true
@@ -205,13 +204,12 @@ struct ClassicGroup: Sendable {
         }
     }
 
-    /// The time of the phase is over.
     mutating func roundTimedOut(_ context: inout StepContext) {
         switch phase {
         case .gathering, .preparing:
             complete(&context)
         case .completing:
-            // Without the leader's assignment nobody gets anything.
+            // The leader sent no assignment: remove the members that have not synced.
             for id in members.keys.sorted()
             where syncs[id] == nil && members[id]?.epoch == head.epoch {
                 remove(id, because: .unknownMember(id, of: name), &context)
@@ -222,10 +220,10 @@ struct ClassicGroup: Sendable {
         }
     }
 
-    /// Begins a generation with those who have joined.
+    /// Starts a generation with the members that have joined.
     private mutating func complete(_ context: inout StepContext) {
         context.deadlines.cancel(.round(group: name))
-        // A static member is missed only when its session is over.
+        // A static member is removed only when its session expires.
         for id in members.keys.sorted() where joins[id] == nil && members[id]?.instance == nil {
             remove(id, because: .unknownMember(id, of: name), &context)
         }
@@ -256,7 +254,7 @@ struct ClassicGroup: Sendable {
         joins = [:]
     }
 
-    /// What a member is told of the generation.
+    /// Returns a member's JoinGroup response for the current generation.
     func joined(_ id: String, skipsAssignment: Bool = false) -> ClassicJoined {
         let terms = terms
         let isLeader = id == terms.leader
@@ -274,7 +272,7 @@ struct ClassicGroup: Sendable {
 
     // MARK: Protocols
 
-    /// The protocols that all members know, leaving out the member `id`.
+    /// Returns the protocols supported by all members other than `id`.
     func commonProtocols(without id: String? = nil) -> Set<String>? {
         var common: Set<String>?
         for (other, member) in members where other != id {
@@ -284,7 +282,7 @@ struct ClassicGroup: Sendable {
         return common
     }
 
-    /// The protocol that most members prefer, among those that all members know.
+    /// The protocol that most members prefer, among those that all support.
     var preferredProtocol: String {
         let common = commonProtocols() ?? []
         var votes: [String: Int] = [:]

@@ -1,22 +1,21 @@
 internal import Coordination
 internal import Essentials
 
-/// Members of Kafka's classic protocol among those of KIP-848, while a group moves from one to the other.
+/// Classic members in a KIP-848 group, during a migration between the protocols.
 ///
-/// The coordinator plays their leader: it reads their subscriptions and writes their assignments. Where others
-/// are told what to give up and take, these are asked to join again. They say what they have each time they join.
+/// The coordinator acts as their leader: it decodes their subscriptions and encodes their assignments. To reconcile, it
+/// asks them to rejoin, and each join reports the partitions they own.
 ///
-/// They know topics by their names only, and may hear of them before the coordinator does. So what they were told
-/// is kept by name, too: see `keepNamedPartitions`.
+/// Classic members identify topics by name and may learn of a topic before the coordinator does, so their assignments
+/// are also kept by name: see `reserveClassicPartitions`.
 extension ConsumerGroup {
-    /// Whether nobody is left for whom the coordinator has to share out the partitions.
     var hasOnlyClassicMembers: Bool { classicCount > 0 && classicCount == members.count }
 
-    // MARK: From one protocol to the other
+    // MARK: Protocol upgrade
 
-    /// The group as its classic members have left it.
+    /// Upgrades a classic group.
     ///
-    /// - Throws: `INCONSISTENT_GROUP_PROTOCOL` if the coordinator does not understand them.
+    /// - Throws: `INCONSISTENT_GROUP_PROTOCOL` if its members do not use the consumer protocol.
     init(_ classic: ClassicGroup, _ topics: any GroupTopics) throws(Failure) {
         self.init(name: classic.name, head: classic.head)
         for (id, member) in classic.members.sorted(by: { $0.key < $1.key }) {
@@ -26,13 +25,13 @@ extension ConsumerGroup {
             else {
                 throw Failure(
                     .inconsistentGroupProtocol,
-                    "the members of group '\(name)' share out its partitions themselves, in a way that "
-                        + "brokers don't know (type '\(classic.terms.protocolType)'); choose another group"
+                    "group '\(name)' is a classic group whose protocol the broker cannot convert "
+                        + "(type '\(classic.terms.protocolType)'); choose another group"
                 )
             }
             var member = member
             member.subscribe(as: subscription)
-            // Clients want to read something, also where the leader has left a member out.
+            // Clients need a decodable assignment even if the leader omitted the member.
             if member.classicAssignment.isEmpty {
                 member.classicAssignment = ConsumerProtocol.encoded(assignment: [])
             }
@@ -45,7 +44,7 @@ extension ConsumerGroup {
         changes.isHeadChanged = true
     }
 
-    /// All members have a whole session to be heard of, and to join again if they have something to give up.
+    /// Restarts all sessions, and the rebalance timeout of members with partitions to revoke.
     mutating func awaitClassicMembers(_ context: inout StepContext) {
         keepNamedPartitions(&context)
         for (id, member) in members.sorted(by: { $0.key < $1.key }) {
@@ -54,18 +53,17 @@ extension ConsumerGroup {
         }
     }
 
-    /// Leaves to classic members whatever they may be reading by a topic's name, until they have joined again.
+    /// G1: reserves the partitions that classic members may be consuming by topic name, until they rejoin.
     ///
-    /// That is a topic that their leader shared out before the coordinator had heard of it, and one that was made
-    /// again under its name.
+    /// This covers topics that their leader assigned before the coordinator knew them, and recreated topics.
     ///
-    /// - Returns: whether there was something that nobody else has.
+    /// - Returns: whether any unowned partition was reserved.
     @discardableResult
     mutating func keepNamedPartitions(_ context: inout StepContext) -> Bool {
         guard classicCount > 0, !context.breaks(.namesForgotten) else { return false }
         let classic = members.filter(\.value.isClassic).sorted { $0.key < $1.key }
         var isNew = false
-        // What somebody had when it joined may have been told to another one since.
+        // Assignments come first: a partition owned at join time may have been reassigned since.
         for partitions in [\GroupMember.toldPartitions, \GroupMember.partitionsAtJoin] {
             for (id, member) in classic {
                 let kept = Set(member[keyPath: partitions], context.topics).filter {
@@ -82,7 +80,7 @@ extension ConsumerGroup {
         return isNew
     }
 
-    /// Notes what a classic member that has joined is told when it syncs.
+    /// Stores the assignment that a classic member receives from its next SyncGroup.
     mutating func noteAssignment(of id: String, _ topics: any GroupTopics) {
         guard var member = members[id], member.isClassic else { return }
         memberBytes -= member.footprintInConsumerGroup
@@ -92,7 +90,7 @@ extension ConsumerGroup {
         members[id] = member
     }
 
-    // MARK: Calls
+    // MARK: Requests
 
     mutating func join(
         _ request: ClassicJoin, _ context: inout StepContext
@@ -104,8 +102,8 @@ extension ConsumerGroup {
         else {
             throw Failure(
                 .inconsistentGroupProtocol,
-                "group '\(name)' has consumers whose partitions the broker shares out; only other "
-                    + "consumers can join them")
+                "group '\(name)' uses server-side assignment; only members of protocol type "
+                    + "'consumer' can join it")
         }
         let (id, instance) = (request.id.member, request.id.instance)
         if let instance, let holder = instances[instance], holder != id, !id.isEmpty {
@@ -127,7 +125,7 @@ extension ConsumerGroup {
         member.ownAssignors = []
         member.classicAssignment = []
         member.isAway = false
-        // A member has given up the partitions that it does not name before it joined.
+        // The member revoked every partition that it does not list before it joined.
         let owned = new == predecessor ? Set(subscription.owned, context.topics) : []
         member.assigned.formIntersection(owned)
         member.revoking.formIntersection(owned)
@@ -171,13 +169,13 @@ extension ConsumerGroup {
         return member
     }
 
-    /// Whether there is something for the member to give up or to take.
+    /// Returns whether the member has partitions to revoke or to receive.
     func hasToRejoin(_ member: GroupMember, _ topics: any GroupTopics) -> Bool {
         !member.revoking.isEmpty || !member.assigned.isSubset(of: member.target)
             || member.target.contains { owners[$0] == nil && topics.topic($0.topic) != nil }
     }
 
-    /// The member is out if it does not join again in time.
+    /// Starts the rebalance timeout, unless it is already running.
     private func awaitRejoin(of id: String, _ context: inout StepContext) {
         guard let member = members[id], !context.deadlines.contains(.rebalance(memberName(id)))
         else { return }
@@ -187,17 +185,17 @@ extension ConsumerGroup {
 }
 
 extension GroupMember {
-    /// What a classic member was told last; it may not have heard of it yet.
+    /// The latest assignment of a classic member, which it may not have received yet.
     var toldPartitions: [ConsumerProtocol.Partitions] {
         (try? ConsumerProtocol.assignment(classicAssignment)) ?? []
     }
 
-    /// The partitions that the member had when it last joined; it may not have given them up yet.
+    /// The partitions that the member owned at its last join and may not have revoked yet.
     var partitionsAtJoin: [ConsumerProtocol.Partitions] {
         classicSubscription?.owned ?? []
     }
 
-    /// Takes the wishes of a classic consumer, which matches patterns itself.
+    /// Applies the subscription of a classic consumer, which resolves patterns itself.
     fileprivate mutating func subscribe(as classic: ConsumerProtocol.Subscription) {
         subscription = Subscription(topics: Set(classic.topics).sorted())
         rack = classic.rack

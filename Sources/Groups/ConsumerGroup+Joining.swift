@@ -1,18 +1,15 @@
 internal import Coordination
 internal import Essentials
 
-/// The most topics that a member may name, and the most characters of their names.
+/// The maximum number of topics in a subscription, and the maximum total length of their names.
 private let maxTopics = 10_000
 private let maxTopicBytes = 128 << 10
 private let maxOwnAssignors = 20
-/// The most that the subscriptions of a group's members take together: they are written whenever the partitions are
-/// shared out.
+/// The maximum total size of a group's subscriptions, which are rewritten with every assignment.
 private let maxSubscriptionBytes = 16 << 20
 
 extension ConsumerGroup {
-    /// A member joins, or begins anew, without partitions.
-    ///
-    /// - Returns: its id.
+    /// Adds a new or rejoining member without partitions, and returns its id.
     mutating func join(
         _ request: MemberHeartbeat, _ context: inout StepContext
     ) throws(Failure) -> String {
@@ -42,7 +39,7 @@ extension ConsumerGroup {
         return id
     }
 
-    /// Refuses a member that does not fit the limit on groups, with the partitions of the topics that it adds.
+    /// X5: rejects a member that exceeds the group quota, counting the partitions of the topics it adds.
     func checkGrowth(
         to new: GroupMember, from old: GroupMember?, _ context: inout StepContext
     ) throws(Failure) {
@@ -57,15 +54,14 @@ extension ConsumerGroup {
         try context.admit(growth, to: name)
     }
 
-    /// Keeps all that the members subscribe to within bounds, and what it takes to compare a topic's name with all
-    /// their patterns.
+    /// Limits the total size of the group's subscriptions and the cost of matching all its patterns.
     private func check(_ new: Subscription, insteadOf old: Subscription?) throws(Failure) {
         guard subscriptionBytes + new.byteCount - (old?.byteCount ?? 0) <= maxSubscriptionBytes
         else {
             throw Failure(
                 .invalidRequest,
-                "the members of group '\(name)' name topics with \(subscriptionBytes) bytes already, and more "
-                    + "than \(maxSubscriptionBytes) are not allowed; subscribe by a pattern instead"
+                "the subscriptions of group '\(name)' already take \(subscriptionBytes) bytes, and at "
+                    + "most \(maxSubscriptionBytes) are allowed; subscribe by a pattern instead"
             )
         }
         let text = new.pattern
@@ -76,12 +72,12 @@ extension ConsumerGroup {
         guard try TopicPattern(text).cost + known <= PatternParser.maxInstructions else {
             throw Failure(
                 .invalidRegularExpression,
-                "the members of group '\(name)' have too many or too long patterns already; let them use "
-                    + "the same one")
+                "the topic patterns of group '\(name)' are too many or too long; use the same "
+                    + "pattern in all members")
         }
     }
 
-    /// Gives a member that joins its place, which may be another's.
+    /// Inserts a joining member, replacing its predecessor if it has one.
     mutating func admit(
         _ id: String, _ member: GroupMember, after predecessor: String?,
         _ context: inout StepContext
@@ -97,7 +93,7 @@ extension ConsumerGroup {
         changes.unsettled.append(id)
     }
 
-    /// The member whose place the new one takes: itself, or the one before it with its instance id.
+    /// Returns the member that a joining member replaces: itself, or the holder of its instance id.
     func predecessor(
         of id: String, instance: String?, _ context: StepContext
     ) throws(Failure) -> String? {
@@ -111,7 +107,8 @@ extension ConsumerGroup {
             return id
         }
         guard let instance, let holder = instances[instance] else { return nil }
-        // A classic member does not say that it will come back, so it is replaced without being asked.
+        // G7: one live member per instance id, so the holder must be absent. Classic members never announce a temporary
+        // leave, so they are always replaced.
         guard
             members[holder].map({ $0.isAway || $0.isClassic }) == true
                 || context.breaks(.instanceTakenFromLiving)
@@ -119,7 +116,7 @@ extension ConsumerGroup {
         return holder
     }
 
-    /// A member is heard of, by a heartbeat or a new stream: it says what it has, and what it wants.
+    /// Applies the subscription and owned partitions that a member sent in a heartbeat or on a new stream.
     mutating func hear(
         _ request: MemberHeartbeat, _ context: inout StepContext
     ) throws(Failure) {
@@ -133,7 +130,7 @@ extension ConsumerGroup {
         }
         let owned = request.owned.map { Set($0) }
         if request.epoch < known.epoch, streams[id] == nil {
-            // Its answer was lost, if it has nothing but what it had before.
+            // Accept the previous epoch as a retry after a lost response, if the member owns nothing unexpected.
             guard let owned, owned.isSubset(of: known.assigned.union(known.revoking)) else {
                 throw .fencedEpoch(request.epoch, of: id, now: known.epoch)
             }
@@ -151,16 +148,19 @@ extension ConsumerGroup {
         members[id]?.knownEpoch = request.epoch
         changes.unsettled.append(id)
 
+        // G1: only a report in the current epoch releases partitions, since only then has the member seen them all.
         if request.epoch == known.epoch || context.breaks(.oldReportsRelease) {
             if let report = owned ?? earlyReports[id] { confirm(report, by: id, &context) }
             earlyReports[id] = nil
         } else if streams[id] == nil {
-            // Partitions may be on their way to the member. If it names its newest epoch next time and says
-            // nothing of partitions, this is still what it has.
+            // An assignment may be in flight. Keep the report in case the next heartbeat has the current epoch but
+            // omits the owned partitions.
             earlyReports[id] = owned
         }
     }
 
+    /// G4: rejects unknown members and stale epochs.
+    ///
     /// - Throws: `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID` or `FENCED_MEMBER_EPOCH`.
     @discardableResult
     func checkEpoch(
@@ -184,7 +184,7 @@ extension ConsumerGroup {
 
     // MARK: Sessions
 
-    /// The member is alive for as long as the stream is open.
+    /// Attaches a stream, which keeps the member alive while it is open.
     mutating func attach(_ open: OpenStream, to id: String, _ context: inout StepContext) {
         if let old = streams.updateValue(open, forKey: id), old.stream != open.stream {
             context.streams[old.stream] = nil
@@ -194,15 +194,15 @@ extension ConsumerGroup {
         context.streams[open.stream] = memberName(id)
         context.deadlines.cancel(.session(memberName(id)))
         earlyReports[id] = nil
-        // What the member has sent on another connection may still arrive. By the new epoch an old commit is told
-        // from the newer ones, which it must not undo.
+        // G4: requests from an earlier connection may still arrive. The new epoch fences their commits, which must not
+        // overwrite newer ones.
         beginEpoch(of: id)
         if let epoch = members[id]?.epoch { streams[id]?.firstEpoch = epoch }
         changes.told.insert(id)
         changes.unsettled.append(id)
     }
 
-    /// The member has to be heard of again within its session.
+    /// Restarts the session timeout of a member without a stream.
     func renewSession(of id: String, _ context: inout StepContext) {
         guard let member = members[id], streams[id] == nil else { return }
         context.deadlines.set(
@@ -220,7 +220,7 @@ extension ConsumerGroup {
         }
     }
 
-    /// A static member is gone, and its partitions wait for the next process with its instance id.
+    /// Marks a static member as absent, keeping its partitions for the next process with its instance id.
     mutating func stepAside(_ id: String, _ context: inout StepContext) {
         guard let member = members[id] else { return }
         if let open = streams.removeValue(forKey: id) {
@@ -239,20 +239,20 @@ extension ConsumerGroup {
         end(id, because: .unknownMember(id, of: name), &context)
     }
 
-    /// The member has not given up its partitions in time.
+    /// G8: fences a member that has not revoked its partitions in time, so that it cannot stall the group.
     mutating func rebalanceTimedOut(_ id: String, _ context: inout StepContext) {
         guard let member = members[id],
             !member.revoking.isEmpty || member.isClassic && hasToRejoin(member, context.topics)
         else { return }
         let reason = Failure(
             .fencedMemberEpoch,
-            "member '\(id)' did not give up \(member.revoking.count) partitions within its rebalance "
-                + "timeout of \(member.timeToGiveUp.milliseconds) ms; join again with epoch 0, and ask "
-                + "for a longer one if it needs it")
+            "member '\(id)' did not revoke \(member.revoking.count) partitions within its rebalance "
+                + "timeout of \(member.timeToGiveUp.milliseconds) ms; join again with epoch 0, and "
+                + "raise the timeout if needed")
         end(id, because: reason, &context)
     }
 
-    /// What a heartbeat gets, after `settle`.
+    /// Returns the response to a heartbeat; call it after `finishStep`.
     func answer(to request: MemberHeartbeat, _ id: String, _ settings: GroupSettings)
         -> HeartbeatAnswer?
     {
@@ -262,16 +262,14 @@ extension ConsumerGroup {
             || request.owned.map { Set($0) != member.assigned } == true
         return HeartbeatAnswer(
             member: id, epoch: member.epoch, heartbeatInterval: settings.heartbeatInterval,
-            // A stream brings it by an event. If that has a newer epoch, what the member said that it has did not
-            // count: it says so again once it has heard of the event.
+            // A stream delivers the assignment as an event. If that has a newer epoch, the reported partitions were
+            // ignored, and the member reports them again after the event.
             assignment: isNews && streams[id] == nil ? member.assigned.sorted() : nil)
     }
 }
 
 extension GroupMember {
-    /// Takes what the member says of itself and its wishes.
-    ///
-    /// - Throws: what is wrong with them.
+    /// Validates and applies the fields that are set in a heartbeat.
     mutating func update(
         with request: MemberHeartbeat, _ context: StepContext
     ) throws(Failure) {
@@ -285,7 +283,7 @@ extension GroupMember {
         }
         if let timeout = request.rebalanceTimeout {
             guard timeout > .zero else {
-                throw Failure(.invalidRequest, "the rebalance timeout has to be above 0")
+                throw Failure(.invalidRequest, "the rebalance timeout must be positive")
             }
             rebalanceTimeout = timeout
         }
@@ -295,8 +293,8 @@ extension GroupMember {
             else {
                 throw Failure(
                     .invalidRequest,
-                    "a member names at most \(maxTopics) topics, with \(maxTopicBytes) characters "
-                        + "together; subscribe by a pattern instead")
+                    "a subscription may list at most \(maxTopics) topics, with \(maxTopicBytes) bytes "
+                        + "in total; subscribe by a pattern instead")
             }
             subscription.topics = Set(topics).sorted()
         }
@@ -308,7 +306,7 @@ extension GroupMember {
             guard assignors.count <= maxOwnAssignors else {
                 throw Failure(
                     .invalidRequest,
-                    "a member lists at most \(maxOwnAssignors) assignors of its own")
+                    "a member may list at most \(maxOwnAssignors) client-side assignors")
             }
             for name in assignors { try checkMemberNames(name) }
             ownAssignors = assignors
@@ -321,12 +319,12 @@ extension GroupMember {
             let known = Assignor.allCases.map(\.rawValue).joined(separator: ", ")
             throw Failure(
                 .unsupportedAssignor,
-                "there is no assignor '\(assignor.prefix(50))': use one of \(known), or one that the "
-                    + "member can carry out itself")
+                "there is no assignor '\(assignor.prefix(50))': use one of \(known), or a "
+                    + "client-side assignor that the member lists")
         }
     }
 
-    /// Whether the partitions have to be shared out anew when this member becomes the other.
+    /// Returns whether replacing this member with `other` requires a new target assignment.
     func wantsOther(than other: GroupMember) -> Bool {
         subscription != other.subscription || assignor != other.assignor
             || ownAssignors != other.ownAssignors || rack != other.rack

@@ -2,14 +2,14 @@ internal import Coordination
 internal import Essentials
 
 extension ConsumerGroup {
-    /// Lets members give up what they are not to have, and take what is free.
+    /// Moves members toward their targets by revoking surplus partitions and assigning unowned ones.
     ///
-    /// - Parameter unstable: partitions whose offset an open transaction is about to commit.
+    /// - Parameter unstable: partitions with a pending transactional offset commit.
     mutating func reconcile(
         speaker: String?, unstable: Set<TopicPartition>, _ context: inout StepContext
     ) {
         var next = 0
-        // A partition that is given up here makes its next member another one to look at.
+        // Releasing a partition appends its target owner to the list.
         while next < changes.unsettled.count {
             let id = changes.unsettled[next]
             next += 1
@@ -20,7 +20,7 @@ extension ConsumerGroup {
             takeFree(id, unstable: unstable, context)
         }
         changes.unsettled = []
-        // A classic member speaks here only when it joins.
+        // A classic member is the requester only when it joins.
         if let speaker { noteAssignment(of: speaker, context.topics) }
     }
 
@@ -45,17 +45,18 @@ extension ConsumerGroup {
         }
     }
 
-    /// Who has something to give up gets nothing before that is done.
+    /// Assigns the member's unowned target partitions, once it has nothing left to revoke.
     private mutating func takeFree(
         _ id: String, unstable: Set<TopicPartition>, _ context: StepContext
     ) {
         guard let member = members[id], member.revoking.isEmpty else { return }
         var free = member.target.subtracting(member.assigned)
-        // These hear of partitions by the names of their topics.
+        // Classic members can only be assigned topics whose names are known.
         if member.isClassic { free = free.filter { context.topics.topic($0.topic) != nil } }
+        // G1: no two owners. A partition stays in `owners` until it is revoked or its owner is removed.
         if !context.breaks(.revokingForgotten) { free = free.filter { owners[$0] == nil } }
-        // G5: a member with a stream is told where to begin, which is known when the last owner's transaction has ended.
-        // The others ask for that, and wait then.
+        // G5: a stream carries the committed offset, which is known only once the previous owner's transaction ends.
+        // Other members wait when they fetch offsets.
         if streams[id] != nil { free.subtract(unstable) }
         guard !free.isEmpty else { return }
         for partition in free { owners[partition] = id }
@@ -65,7 +66,7 @@ extension ConsumerGroup {
         for partition in free { streams[id]?.givenIn[partition] = epoch }
     }
 
-    /// Partitions that a member has no more, for whoever is to have them.
+    /// Releases a member's partitions and queues their target owners for reconciliation.
     mutating func release(_ partitions: Set<TopicPartition>, of id: String) {
         for partition in partitions.sorted() where owners[partition] == id {
             owners[partition] = contested.contains(partition) ? holder(of: partition) : nil
@@ -75,12 +76,12 @@ extension ConsumerGroup {
         }
     }
 
-    /// Some member that still has the partition, which was given to several by mistake.
+    /// Returns a member that still owns a contested partition.
     private func holder(of partition: TopicPartition) -> String? {
         members.first { $0.value.has(partition) }?.key
     }
 
-    /// A member says what it has, and has heard of all that it was given.
+    /// Completes the revocation of partitions missing from `owned`; the member must have seen its latest assignment.
     mutating func confirm(_ owned: Set<TopicPartition>, by id: String, _ context: inout StepContext)
     {
         guard let member = members[id] else { return }

@@ -1,7 +1,7 @@
 internal import Coordination
 internal import Essentials
 
-/// What an assignor of a member's own has been asked for, and for which epoch.
+/// A pending request to a member's client-side assignor.
 struct AssignorTask: Sendable {
     var assignor: String
     var member: String
@@ -9,18 +9,16 @@ struct AssignorTask: Sendable {
 }
 
 extension ConsumerGroup {
-    /// The most names of topics, over all members, that a member is sent to assign.
+    /// The maximum number of topic subscriptions, over all members, sent to a client-side assignor.
     private static let maxNamesInTask = 500_000
     /// How often a capped group checks whether its new partitions fit.
     private static let capCheckInterval = Duration.seconds(10)
 
-    /// What there is to share out, and who wants it.
+    /// The partitions to assign, and the topics that each subscription resolves to.
     private struct Demand {
         var topics: [TopicID: GroupTopic] = [:]
         var bySubscription: [Subscription: Set<TopicID>] = [:]
-        /// Topics that were shared out and that this broker has yet to hear of: they were not deleted.
-        ///
-        /// Their partitions stay where they are.
+        /// Assigned topics that are not deleted but missing from this broker's metadata; their partitions stay put.
         var unheardTopics: [TopicID: Int] = [:]
 
         var partitionCounts: [TopicID: Int] {
@@ -51,9 +49,7 @@ extension ConsumerGroup {
         return demand
     }
 
-    /// Looks for the topics that match patterns which are new here.
-    ///
-    /// That takes a look at all topics. From then on, only those that change are looked at.
+    /// Matches new patterns against all topics; afterwards only changed topics are matched.
     mutating func matchTopics(_ topics: any GroupTopics) {
         for (subscription, count) in subscriptions where count.matching == nil {
             guard let pattern = count.pattern else { continue }
@@ -81,14 +77,14 @@ extension ConsumerGroup {
         }
     }
 
-    /// Topics were made, changed or deleted: returns whether the partitions have to be shared out anew.
+    /// Handles created, changed or deleted topics, and returns whether a new target assignment is needed.
     mutating func topicsChanged(_ changed: Set<TopicID>, _ topics: any GroupTopics) -> Bool {
         guard !members.isEmpty else { return false }
         matchTopics(topics)
         match(changed, topics)
         let isOutdated = changed.contains { id in
             guard let topic = topics.topic(id) else {
-                // A topic that this broker merely has not heard of stays assigned; only a deleted one is taken away.
+                // This broker's metadata may lag, so only a deleted topic is unassigned.
                 return sharedTopics[id] != nil && topics.isDeleted(id)
             }
             return sharedTopics[id] != (subscribes(to: topic) ? topic.partitionCount : nil)
@@ -103,25 +99,25 @@ extension ConsumerGroup {
         }
     }
 
-    /// Whether some member subscribes to topics of this name.
+    /// Returns whether a member's subscription includes or matches this topic name.
     func subscribes(to topic: String) -> Bool {
         subscriptions.contains { subscription, count in
             subscription.topics.contains(topic) || count.pattern?.matches(topic) == true
         }
     }
 
-    /// Whether there are other partitions now than those that were shared out.
+    /// Returns whether the subscribed partitions differ from those of the target assignment.
     func isOutdated(_ topics: any GroupTopics) -> Bool {
         !members.isEmpty && demand(topics).partitionCounts != sharedTopics
     }
 
-    /// What members subscribe to and nobody is to have.
+    /// Returns the subscribed partitions that are in no member's target.
     func partitionsWithoutHeir(_ topics: any GroupTopics) -> [TopicPartition] {
         guard isOutdated(topics) else { return [] }
         return demand(topics).topics.values.flatMap(\.partitions).filter { heirs[$0] == nil }
     }
 
-    /// Computes the members' targets, or has a member do it.
+    /// Computes the target assignment, or delegates that to a client-side assignor.
     mutating func shareOut(_ context: inout StepContext) {
         guard task == nil else { return }
         guard context.now >= assignsFrom else {
@@ -146,13 +142,13 @@ extension ConsumerGroup {
         }
     }
 
-    /// Whether all partitions that members subscribe to fit the limit on groups.
+    /// Returns whether all subscribed partitions fit the group quota.
     private func fits(_ context: inout StepContext) -> Bool {
         let wanted = demand(context.topics, ignoringCap: true).footprint
         return context.allows(wanted - assignmentBytes, to: name)
     }
 
-    /// The assignment deadline is over: it is time to share out, a member did not do it, or the cap is checked.
+    /// Handles the assignment deadline: a deferred assignment, a client-side assignor's timeout, or a quota recheck.
     mutating func assignmentIsDue(_ context: inout StepContext) {
         if task != nil {
             task = nil
@@ -209,13 +205,13 @@ extension ConsumerGroup {
         matchingCost = 0
     }
 
-    /// Lets changes come together for some time, in proportion to what the last one has cost.
+    /// Defers the next assignment in proportion to the cost of the last one, to batch changes.
     private mutating func rest(after cost: Int, _ context: StepContext) {
         guard cost > 200 else { return }
         assignsFrom = context.now + .microseconds(50) * cost
     }
 
-    // MARK: Assignors of the members
+    // MARK: Client-side assignors
 
     /// The assignor that most members ask for.
     var wantedAssignor: String {
@@ -231,7 +227,7 @@ extension ConsumerGroup {
         streams.keys.filter { members[$0]?.ownAssignors.contains(assignor) == true }.min()
     }
 
-    /// Whether a member can be sent all that there is to know for an assignment.
+    /// Returns whether the assignor's input is small enough to send to a member.
     private func isTaskSmall(_ topics: any GroupTopics) -> Bool {
         let demand = demand(topics)
         let names = members.values.reduce(0) {
@@ -259,7 +255,7 @@ extension ConsumerGroup {
         context.output.events.append((open.stream, .assign(event)))
     }
 
-    /// Takes what a member's own assignor has made of the partitions.
+    /// Validates and installs the result of a client-side assignor.
     mutating func take(
         _ proposal: ProposedAssignment, _ context: inout StepContext
     ) throws(Failure) {
@@ -267,10 +263,11 @@ extension ConsumerGroup {
         guard let task, task.member == proposal.member, task.epoch == proposal.groupEpoch else {
             throw Failure(
                 .rebalanceInProgress,
-                "group '\(name)' has changed since it was in epoch \(proposal.groupEpoch); "
-                    + "a newer task follows if one is needed")
+                "group '\(name)' has changed since epoch \(proposal.groupEpoch); "
+                    + "a new assignment task follows if needed")
         }
         let demand = demand(context.topics)
+        // G2: every subscribed partition must be assigned exactly once.
         var given: Set<TopicPartition> = []
         for (id, share) in proposal.shares.sorted(by: { $0.key < $1.key }) {
             guard let member = members[id] else { throw .unknownMember(id, of: name) }
@@ -296,8 +293,8 @@ extension ConsumerGroup {
         guard given.count == expected else {
             throw Failure(
                 .invalidRequest,
-                "the assignment leaves out \(expected - given.count) of \(expected) partitions; "
-                    + "give each to a member")
+                "the assignment omits \(expected - given.count) of \(expected) partitions; "
+                    + "assign each to a member")
         }
         take(proposal.shares, demand, &context)
     }

@@ -1,28 +1,26 @@
 internal import Coordination
 internal import Essentials
 
-/// The members of a group whose partitions are shared out by the coordinator (KIP-848).
+/// A group with coordinator-driven assignment (KIP-848).
 ///
-/// Each change of members, subscriptions or partitions begins an epoch, for which the partitions are shared out
-/// anew: that is each member's *target*. A member goes there by itself:
+/// Each change of members, subscriptions or partitions bumps the group epoch, for which a *target* assignment is
+/// computed. Each member then reconciles independently:
 ///
-/// 1. What it has and is not in its target moves from `assigned` to `revoking`, and it is told.
-/// 2. Once it says that it has given that up, others may have it.
-/// 3. What is in its target and nobody else has or is still giving up is assigned to it, in a new epoch of the
-///    member.
+/// 1. Partitions outside its target move from `assigned` to `revoking`, and the member is notified.
+/// 2. When the member confirms the revocation, they become unowned.
+/// 3. Unowned partitions of its target are assigned to it in a new member epoch.
 ///
-/// A member whose target has not changed notices nothing, whatever the others do.
-///
-/// Methods change the value, and note in `changes` what is to be written and told. `settle` ends each step.
+/// A member whose target is unchanged is not disturbed. Methods collect in `changes` what must be written and sent, and
+/// `finishStep` emits it.
 struct ConsumerGroup: Sendable {
     struct OpenStream: Sendable {
         var stream: MemberStream
         var releasesAtOnce: Bool
         /// The member's epoch when the stream was opened.
         var firstEpoch: Int32 = 0
-        /// The later epochs in which it was given partitions.
+        /// The later member epoch in which each partition was assigned.
         var givenIn: [TopicPartition: Int32] = [:]
-        /// The partitions that it was told last, or has come with.
+        /// The partitions last sent to the member, or those it owned when it connected.
         var told: Set<TopicPartition> = []
 
         init(stream: MemberStream, releasesAtOnce: Bool) {
@@ -33,22 +31,21 @@ struct ConsumerGroup: Sendable {
 
     struct SubscriptionCount: Sendable {
         var members = 0
-        /// `nil` without one.
         var pattern: TopicPattern?
-        /// The topics that match it; `nil` until they are looked for.
+        /// The topics that match the pattern; `nil` until computed.
         var matching: Set<TopicID>?
     }
 
-    /// Since the last `settle`.
+    /// The changes since the last `finishStep`.
     struct Changes: Sendable {
         var isHeadChanged = false
-        /// Members that changed, came or went.
+        /// Members that were added, changed or removed.
         var members: Set<String> = []
-        /// Those who got partitions or joined: they have an epoch that they have not been told.
+        /// Members whose epoch was bumped in this step.
         var inNewEpoch: Set<String> = []
-        /// The members that are to be told their partitions, if they have a stream.
+        /// Members whose assignment must be sent, if they have a stream.
         var told: Set<String> = []
-        /// Those who may have something to give up or to take.
+        /// Members that may have partitions to revoke or to receive.
         var unsettled: [String] = []
         var hasNewTask = false
     }
@@ -56,21 +53,20 @@ struct ConsumerGroup: Sendable {
     let name: String
     var head: GroupHead
     var members: [String: GroupMember] = [:]
-    /// Members with an open stream; they have no deadline to be heard of.
+    /// Members with an open stream, which have no session deadline.
     var streams: [String: OpenStream] = [:]
-    /// The member that has each instance id.
+    /// Member ids by instance id.
     var instances: [String: String] = [:]
-    /// Who has a partition or is still giving it up: nobody else may have it.
+    /// The member that owns or is still revoking each partition (G1).
     var owners: [TopicPartition: String] = [:]
-    /// Partitions that more than one member may be reading, by a mistake of others: nobody new gets them before all
-    /// have given them up.
+    /// Partitions that several members may be consuming; they are reassigned only after all have revoked them.
     var contested: Set<TopicPartition> = []
-    /// Who is to have a partition: the members' targets.
+    /// Each partition's owner in the target assignment.
     var heirs: [TopicPartition: String] = [:]
-    /// The numbers of partitions that were shared out last.
+    /// The partition count of each topic in the target assignment.
     var sharedTopics: [TopicID: Int] = [:]
     var subscriptions: [Subscription: SubscriptionCount] = [:]
-    /// What the subscriptions of all members take.
+    /// The total size of the members' subscriptions.
     var subscriptionBytes = 0
     /// The footprints of the members, and of their patterns.
     var memberBytes = 0
@@ -78,16 +74,16 @@ struct ConsumerGroup: Sendable {
     var assignmentBytes = 0
     /// The footprint of the topics that matched patterns at the last assignment.
     var matchBytes = 0
-    /// New topics and partitions are left out of the assignment, because they do not fit the limit on groups (X5).
+    /// Whether new topics and partitions are left unassigned because they exceed the group quota (X5).
     var isCapped = false
-    /// How many members speak Kafka's classic protocol.
+    /// The number of members that use the classic protocol.
     var classicCount = 0
-    /// What members had when they named an epoch before their newest one.
+    /// Owned partitions that members reported with their previous epoch.
     var earlyReports: [String: Set<TopicPartition>] = [:]
     var task: AssignorTask?
-    /// What it took lately to compare topics with patterns, where 1 is as much as a partition costs.
+    /// The cost of pattern matching since the last assignment, where 1 is the cost of assigning a partition.
     var matchingCost = 0
-    /// Partitions are not shared out before: in a large group that takes time, and changes are combined.
+    /// The earliest time of the next assignment, which batches changes in large groups.
     var assignsFrom = MonotonicTime.zero
     var changes = Changes()
 
@@ -97,7 +93,7 @@ struct ConsumerGroup: Sendable {
         self.head.classic = nil
     }
 
-    /// The group as the log has it; its members have a whole session to be heard of.
+    /// Restores a group from the log and restarts its members' sessions.
     init(
         name: String, head: GroupHead?, members: [String: GroupMember],
         _ context: inout StepContext
@@ -108,7 +104,7 @@ struct ConsumerGroup: Sendable {
         }
         for (id, member) in members.sorted(by: { $0.key < $1.key }) {
             insert(id, member)
-            // The group's own record may be lost, but epochs never fall.
+            // G3: epochs never decrease, even if the group's own record is lost.
             self.head.epoch = max(self.head.epoch, member.epoch)
             let session =
                 context.breaks(.sessionsNotRenewedAtTakeover) ? .zero : member.sessionTimeout
@@ -128,7 +124,7 @@ struct ConsumerGroup: Sendable {
     }
 
     var footprint: Int {
-        // The indexes also have the partitions that are being revoked, and never give back their capacity.
+        // The indexes also hold partitions being revoked, and never shrink.
         let indexBytes = (owners.capacity + heirs.capacity) * Footprint.partition / 4
         return head.footprint + memberBytes + max(assignmentBytes, indexBytes) + matchBytes
     }
@@ -137,11 +133,10 @@ struct ConsumerGroup: Sendable {
 
     // MARK: Members
 
-    /// Enters a member into all indexes.
+    /// Adds a member to all indexes.
     mutating func insert(_ id: String, _ new: GroupMember) {
         var member = new
-        // Only a log with damage, or a careless leader of a classic group, gives a partition to two members. Then
-        // the second one has to give it up.
+        // G1: a corrupt log or a faulty classic leader can give a partition two owners. The second must revoke it.
         member.assigned.subtract(member.revoking)
         let taken = member.assigned.filter { owners[$0] != nil }
         member.assigned.subtract(taken)
@@ -165,9 +160,9 @@ struct ConsumerGroup: Sendable {
         }
     }
 
-    /// Takes a member out of all indexes; what it had is free.
+    /// Removes a member from all indexes and releases its partitions.
     ///
-    /// - Parameter reason: what its stream ends with, if it has one.
+    /// - Parameter reason: the error that ends its stream, if it has one.
     mutating func remove(_ id: String, because reason: Failure, _ context: inout StepContext) {
         guard let member = members.removeValue(forKey: id) else { return }
         context.deadlines.cancel(.session(memberName(id)))
@@ -186,7 +181,7 @@ struct ConsumerGroup: Sendable {
         changes.members.insert(id)
     }
 
-    /// A member is gone for good: the others share its partitions.
+    /// Removes a member and bumps the group epoch, so that its partitions are reassigned.
     mutating func end(_ id: String, because reason: Failure, _ context: inout StepContext) {
         guard members[id] != nil else { return }
         remove(id, because: reason, &context)
@@ -216,7 +211,7 @@ struct ConsumerGroup: Sendable {
         subscriptions[subscription] = count.members > 0 ? count : nil
     }
 
-    /// Puts what a member now says of itself in the place of what it said before.
+    /// Replaces a member's metadata.
     mutating func update(_ id: String, to member: GroupMember) {
         guard let old = members.updateValue(member, forKey: id) else { return }
         memberBytes += member.footprintInConsumerGroup - old.footprintInConsumerGroup
@@ -230,18 +225,18 @@ struct ConsumerGroup: Sendable {
 
     // MARK: Epochs
 
-    /// Something has changed: the partitions have to be shared out again.
+    /// Bumps the group epoch, which invalidates the target assignment.
     mutating func beginEpoch() {
         head.epoch = head.epoch.nextEpoch
         task = nil
         changes.isHeadChanged = true
     }
 
-    /// Gives a member an epoch that it has not had.
+    /// Gives a member a new epoch, at most once per step.
     mutating func beginEpoch(of id: String) {
         guard let member = members[id], changes.inNewEpoch.insert(id).inserted else { return }
         if member.epoch >= head.epoch {
-            // The partitions stay shared out as they are.
+            // This bump does not invalidate the target assignment.
             let isCurrent = head.assignmentEpoch == head.epoch
             head.epoch = head.epoch.nextEpoch
             if isCurrent { head.assignmentEpoch = head.epoch }
@@ -252,15 +247,14 @@ struct ConsumerGroup: Sendable {
         changes.told.insert(id)
     }
 
-    // MARK: The end of a step
+    // MARK: Finishing a step
 
-    /// Shares out the partitions if that is due, lets members give up and take what they can, and has all that
-    /// written and told.
+    /// Computes the target assignment if due, reconciles members, and emits records and events.
     ///
     /// - Parameters:
-    ///   - speaker: the member whose call this is. Members without a stream give up and take partitions only when they
-    ///     call, since they can't be told before.
-    ///   - unstable: partitions whose offset an open transaction is about to commit.
+    ///   - requester: the member that sent the request. Members without a stream reconcile only in their own requests,
+    ///     since they cannot be notified.
+    ///   - unstable: partitions with a pending transactional offset commit.
     mutating func settle(
         speaker: String? = nil, offsets: GroupOffsets?, unstable: Set<TopicPartition>,
         _ context: inout StepContext
@@ -273,7 +267,7 @@ struct ConsumerGroup: Sendable {
         var untold: Set<String> = []
         for id in changes.told.sorted() {
             guard let open = streams[id], let member = members[id] else { continue }
-            // G5: a process that takes a member's place waits for the transaction that the last one has left open.
+            // G5: a replacement process must wait for its predecessor's open transaction to learn the offsets.
             if unstable.contains(where: { member.assigned.contains($0) && !open.told.contains($0) })
             {
                 untold.insert(id)
@@ -292,6 +286,6 @@ struct ConsumerGroup: Sendable {
 }
 
 extension Int32 {
-    /// The epoch after this one.
+    /// The next epoch, saturating at the maximum.
     var nextEpoch: Int32 { self == .max ? self : self + 1 }
 }

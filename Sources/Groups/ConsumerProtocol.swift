@@ -1,12 +1,12 @@
 internal import Essentials
 
-/// What consumers of a classic group tell each other: the form that Kafka's clients call `consumer`.
+/// Kafka's embedded `consumer` protocol, in which classic members exchange subscriptions and assignments.
 ///
-/// The coordinator reads and writes it where it shares out partitions for them, and for people who look.
+/// The coordinator uses it to assign partitions to classic members and to describe groups.
 enum ConsumerProtocol {
     static let type = "consumer"
 
-    /// Partitions of one topic, which has only its name here.
+    /// Partitions of one topic, identified by name.
     struct Partitions: Equatable {
         var topic: String
         var numbers: [Int32]
@@ -15,7 +15,7 @@ enum ConsumerProtocol {
     /// A member's subscription, in any version.
     struct Subscription: Equatable {
         var topics: [String] = []
-        /// What the member has while it joins: nothing, if it gives up everything before.
+        /// The partitions owned at join time; empty with eager rebalancing.
         var owned: [Partitions] = []
         var rack: String?
 
@@ -37,20 +37,20 @@ enum ConsumerProtocol {
 
     /// - Throws: `CORRUPT_MESSAGE`.
     static func assignment(_ bytes: [UInt8]) throws(Failure) -> [Partitions] {
-        // A member that was assigned nothing may have got no bytes at all.
+        // An empty assignment may be encoded as zero bytes.
         guard !bytes.isEmpty else { return [] }
         var reader = KafkaFieldReader(bytes)
         _ = try reader.readInt16()
         return try reader.readPartitions()
     }
 
-    /// The subscription of a member that says nothing of what it has.
+    /// Encodes a subscription without owned partitions.
     static func encoded(topics: [String]) -> [UInt8] {
         var writer = KafkaFieldWriter()
         writer.write(Int16(0))
         writer.writeCount(topics.count)
         for topic in topics { writer.write(topic) }
-        // No data of the assignor's own.
+        // No user data.
         writer.write(Int32(-1))
         return writer.bytes
     }
@@ -64,14 +64,14 @@ enum ConsumerProtocol {
             writer.writeCount(partitions.numbers.count)
             for number in partitions.numbers { writer.write(number) }
         }
-        // No data of the assignor's own.
+        // No user data.
         writer.write(Int32(-1))
         return writer.bytes
     }
 }
 
 extension KafkaFieldReader {
-    /// A request carries these lists as opaque bytes, so they get its limits only here (X3).
+    /// X3: list lengths are limited. Requests carry these lists as opaque bytes, so the limit applies here.
     fileprivate mutating func readTopicCount(minSize: Int) throws(Failure) -> Int {
         let count = try readCount(minSize: minSize)
         guard count <= RequestCost.maxElements else {
@@ -102,7 +102,7 @@ extension KafkaFieldReader {
 }
 
 extension Set<TopicPartition> {
-    /// The partitions of topics that exist.
+    /// Resolves topic names, dropping unknown topics.
     init(_ named: [ConsumerProtocol.Partitions], _ topics: any GroupTopics) {
         self.init()
         for partitions in named {
@@ -113,7 +113,7 @@ extension Set<TopicPartition> {
         }
     }
 
-    /// The same with names, for clients that know no ids.
+    /// Returns the partitions by topic name, for clients without topic ids.
     func named(_ topics: any GroupTopics) -> [ConsumerProtocol.Partitions] {
         var named: [ConsumerProtocol.Partitions] = []
         for partition in sorted() {
@@ -135,7 +135,7 @@ extension GroupMember {
 }
 
 extension ClassicJoin {
-    /// The topics that a consumer subscribes to or says it has, sorted; the coordinator may give it their partitions.
+    /// The sorted topics that a consumer subscribes to or owns, all of which the coordinator may assign to it.
     package var namedTopics: [String] {
         guard protocolType == ConsumerProtocol.type else { return [] }
         var names: Set<String> = []
@@ -151,9 +151,9 @@ extension ClassicJoin {
 }
 
 extension ClassicSync {
-    /// The topics of which a leader gives out partitions, sorted.
+    /// The sorted topics in the leader's assignments.
     ///
-    /// A request need not tell the group's type, so whatever reads as an assignment of consumers counts.
+    /// The protocol type is optional in the request, so anything that decodes as a consumer assignment counts.
     package var namedTopics: [String] {
         var names: Set<String> = []
         for bytes in assignments.values {

@@ -1,9 +1,8 @@
 import HeapModule
 
-/// Sends as much as possible from a source to a sink through arcs of limited room, at the least total cost.
+/// A minimum-cost maximum-flow solver.
 ///
-/// Successive shortest paths: each round finds the cheapest ways that are left, and fills all of them that are
-/// equally short (Dijkstra with potentials, then Dinic's blocking flow).
+/// Uses successive shortest paths: each round runs Dijkstra with potentials, then Dinic's blocking flow.
 struct FlowNetwork {
     private struct Arc {
         var end: Int
@@ -24,11 +23,10 @@ struct FlowNetwork {
     static let source = 0
     static let sink = 1
 
-    /// An arc with an even number is followed by its reverse, whose room is what flows through it.
+    /// Each even-numbered arc is followed by its reverse, whose residual capacity is the arc's flow.
     private var arcs: [Arc] = []
     private var outgoing: [[Int]]
-    /// What the cheapest way from the source to each node cost so far: with these taken into account, no arc
-    /// with room has a cost below 0.
+    /// Node potentials, which keep the reduced cost of every residual arc non-negative.
     private var prices: [Int]
     private var steps: [Int] = []
 
@@ -37,8 +35,8 @@ struct FlowNetwork {
         prices = Array(repeating: 0, count: nodeCount)
     }
 
-    /// - Parameter cost: for each unit that flows; at least 0.
-    /// - Returns: the arc's number, for `flow`.
+    /// - Parameter cost: the non-negative cost per unit of flow.
+    /// - Returns: the arc's index, for `flow`.
     @discardableResult
     mutating func connect(_ start: Int, to end: Int, room: Int, cost: Int = 0) -> Int {
         let number = arcs.count
@@ -55,7 +53,7 @@ struct FlowNetwork {
         while findWays() { fillWays() }
     }
 
-    /// Finds out how to reach the sink at the least cost, and in how many steps; `false` if it can't be reached.
+    /// Computes the cost and hop count of the shortest paths; returns `false` if the sink is unreachable.
     private mutating func findWays() -> Bool {
         var distances = [Int](repeating: .max, count: outgoing.count)
         steps = distances
@@ -65,7 +63,7 @@ struct FlowNetwork {
         open.insert(Reached(distance: 0, steps: 0, node: Self.source))
         while let next = open.popMin(), next.node != Self.sink {
             guard next.distance == distances[next.node], next.steps == steps[next.node] else {
-                continue  // A better way there was found since.
+                continue  // A stale heap entry.
             }
             for number in outgoing[next.node] where arcs[number].room > 0 {
                 let arc = arcs[number]
@@ -121,8 +119,9 @@ struct FlowNetwork {
         return nil
     }
 
-    /// The nodes to which `nodes` could pass on what flows through them, or, backwards, those that could pass
-    /// theirs on to `nodes`; with these themselves, and without source and sink.
+    /// Returns the nodes reachable from `nodes` in the residual network, or with `backwards` those that reach them.
+    ///
+    /// Includes `nodes`, and excludes the source and the sink.
     func connected(to nodes: [Int], backwards: Bool) -> Set<Int> {
         var found = Set(nodes)
         var open = nodes

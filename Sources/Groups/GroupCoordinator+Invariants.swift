@@ -2,11 +2,11 @@ internal import Coordination
 internal import Essentials
 
 extension GroupCoordinator {
-    /// Traps if the value contradicts itself, or breaks G1, G2, G3, G7 or X5.
+    /// Traps if the state is inconsistent or violates G1, G2, G3, G7 or X5.
     ///
-    /// It looks at everything, so it is for simulators only.
+    /// Scans all state, so it is for simulators only.
     package func checkInvariants() {
-        // A simulator has to notice a broken rule by what it does to members.
+        // The simulator must detect a disabled rule by its effect on members.
         guard !context.breaksAnyRule else { return }
         for (name, group) in consumers {
             invariant(group.name == name, "group \(group.name) is kept as \(name)")
@@ -30,7 +30,7 @@ extension GroupCoordinator {
             offsets.values.allSatisfy { !$0.isEmpty }, "a group has an empty table of offsets")
         invariant(
             context.output.records.isEmpty && context.output.answers.isEmpty
-                && context.output.events.isEmpty, "a step left something unsaid")
+                && context.output.events.isEmpty, "a step left output behind")
     }
 }
 
@@ -44,14 +44,14 @@ extension ConsumerGroup {
         for (id, member) in members {
             invariant(
                 member.assigned.isDisjoint(with: member.revoking),
-                "\(id) both has and gives up a partition")
+                "\(id) has a partition that is both assigned and revoking")
             for partition in member.assigned {
                 let other = owners.updateValue(id, forKey: partition)
                 invariant(other == nil, "G1: \(partition) belongs to \(id) and \(other ?? "")")
             }
             for partition in member.target {
                 let other = heirs.updateValue(id, forKey: partition)
-                invariant(other == nil, "G2: \(partition) is to go to \(id) and \(other ?? "")")
+                invariant(other == nil, "G2: \(partition) is targeted at \(id) and \(other ?? "")")
             }
             if let instance = member.instance {
                 let other = instances.updateValue(id, forKey: instance)
@@ -68,7 +68,7 @@ extension ConsumerGroup {
                 "\(id) has both a stream and a session, or neither")
             invariant(
                 member.revoking.isEmpty || context.deadlines.contains(.rebalance(memberName(id))),
-                "\(id) may take for ever to give up partitions")
+                "\(id) is revoking partitions without a rebalance timeout")
         }
         for (id, member) in members {
             for partition in member.revoking where self.owners[partition] == id {
@@ -77,7 +77,7 @@ extension ConsumerGroup {
         }
         invariant(
             members.values.allSatisfy { $0.revoking.allSatisfy { owners[$0] != nil } },
-            "G1: a partition is free that somebody has yet to give up")
+            "G1: a partition pending revocation has no owner")
         invariant(owners == self.owners, "the index of owners is wrong")
         invariant(heirs == self.heirs, "the index of targets is wrong")
         invariant(classicCount == self.classicCount, "classic members are miscounted")
@@ -90,15 +90,15 @@ extension ConsumerGroup {
                     $0 + $1.footprintInConsumerGroup
                 }, "X5: the footprints of the members are miscounted")
         invariant(streams.keys.allSatisfy { members[$0] != nil }, "a stream without a member")
-        invariant(members.isEmpty == (head.emptySince != 0), "an empty group does not know it")
+        invariant(members.isEmpty == (head.emptySince != 0), "emptySince is inconsistent")
         if head.assignmentEpoch == head.epoch {
             invariant(
                 heirs.count == sharedTopics.values.reduce(0, +),
-                "G2: \(heirs.count) partitions are shared out, not \(sharedTopics)")
+                "G2: the target has \(heirs.count) partitions, expected \(sharedTopics)")
         } else {
             invariant(
                 members.isEmpty || context.deadlines.contains(.assignment(group: name)),
-                "the partitions are never shared out")
+                "the target assignment is stale and no assignment is scheduled")
         }
     }
 }
@@ -114,13 +114,13 @@ extension ClassicGroup {
             let isWaiting = joins[id] != nil || syncs[id] != nil
             invariant(
                 context.deadlines.contains(.session(memberName(id))) != isWaiting,
-                "\(id) both waits and has to be heard of, or neither")
+                "\(id) has both a parked request and a session deadline, or neither")
             invariant(member.epoch <= head.epoch, "G3: \(id) is ahead of its group")
         }
         invariant(instances == self.instances, "the index of instance ids is wrong")
         invariant(footprint == currentFootprint, "X5: the footprint of \(name) is out of date")
         let waiting = Set(joins.keys).union(syncs.keys)
-        invariant(waiting.isSubset(of: members.keys), "somebody waits who is no member")
+        invariant(waiting.isSubset(of: members.keys), "a non-member has a parked request")
         invariant(
             members.isEmpty || phase != .empty, "\(name) is empty with \(members.count) members")
         let isTimed =
@@ -130,9 +130,9 @@ extension ClassicGroup {
             }
         invariant(
             context.deadlines.contains(.round(group: name)) == isTimed,
-            "\(name) may wait for ever, or waits for nothing")
-        invariant(syncs.isEmpty || phase == .completing, "a sync waits that nothing answers")
+            "the phase deadline of \(name) does not match its phase")
+        invariant(syncs.isEmpty || phase == .completing, "a sync is parked in the wrong phase")
         invariant(
-            joins.isEmpty || isTimed && phase != .completing, "a join waits that nothing answers")
+            joins.isEmpty || isTimed && phase != .completing, "a join is parked in the wrong phase")
     }
 }

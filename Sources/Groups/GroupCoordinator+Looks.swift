@@ -1,7 +1,7 @@
 package import Essentials
 
 extension GroupCoordinator {
-    /// What the group has committed, by topic and partition; empty for an unknown group.
+    /// Returns the group's committed offsets, sorted; empty for an unknown group.
     package func offsets(of group: String) -> [CommittedOffset] { offsets[group]?.sorted ?? [] }
 
     package func describe(_ group: String) -> GroupDescription? {
@@ -13,9 +13,9 @@ extension GroupCoordinator {
             epoch: 0, assignor: "", members: [])
     }
 
-    /// Whether a member that asks for offsets is in the epoch that it names, as members of KIP-848's protocol do.
+    /// Validates the member epoch of a KIP-848 offset fetch.
     ///
-    /// - Throws: `UNKNOWN_MEMBER_ID`, or `STALE_MEMBER_EPOCH` if it is to ask again with the newer epoch.
+    /// - Throws: `UNKNOWN_MEMBER_ID`, or `STALE_MEMBER_EPOCH` if the member must retry with its current epoch.
     package func checkReader(
         of group: String, member id: String, epoch: Int32
     ) throws(Failure) {
@@ -67,7 +67,7 @@ extension ConsumerGroup {
                 var description = member.description(
                     id, topics: member.subscription.topics, assigned: member.assigned,
                     target: member.target)
-                // For people whose tools know only the older protocol.
+                // For tools that support only the classic protocol.
                 description.classicMetadata = ConsumerProtocol.encoded(
                     topics: member.subscription.topics)
                 description.classicAssignment = ConsumerProtocol.encoded(
@@ -93,7 +93,7 @@ extension ClassicGroup {
             memberCount: members.count)
     }
 
-    /// Partitions are shown if the members are consumers, which name them in a known form.
+    /// Describes the group; partitions are included only for the `consumer` protocol type.
     func description(_ topics: any GroupTopics) -> GroupDescription {
         let areConsumers = terms.protocolType == ConsumerProtocol.type
         var description = GroupDescription(

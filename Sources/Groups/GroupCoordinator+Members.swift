@@ -2,13 +2,13 @@ internal import Coordination
 internal import Essentials
 
 extension GroupCoordinator {
-    /// A member joins by a stream, or comes back by one.
+    /// Handles a member that joins or reconnects with a stream.
     mutating func join(
         _ request: MemberHeartbeat, _ stream: ConsumerGroup.OpenStream
     ) throws(Failure) {
         guard request.epoch >= 0 else {
             throw Failure(
-                .invalidRequest, "a stream is for members that come, not for those that leave")
+                .invalidRequest, "a stream cannot be opened with a negative member epoch")
         }
         let id = try hear(request)
         consumers[request.group]?.attach(stream, to: id, &context)
@@ -25,7 +25,7 @@ extension GroupCoordinator {
         return .heartbeat(answer)
     }
 
-    /// - Returns: the member's id.
+    /// Applies a heartbeat, creating or upgrading the group on a join, and returns the member id.
     private mutating func hear(_ request: MemberHeartbeat) throws(Failure) -> String {
         try checkGroupName(request.group)
         try checkMemberNames(request.member, request.instance)
@@ -45,7 +45,7 @@ extension GroupCoordinator {
             consumers[request.group] = group
             return id
         }
-        // From now on the coordinator shares out the partitions, for the classic members too.
+        // Upgrade the group: the coordinator now also assigns for the classic members.
         try context.admit(classic.growthAsConsumerGroup, to: request.group)
         var group = try ConsumerGroup(classic, context.topics)
         let id = try group.join(request, &context)
@@ -113,7 +113,7 @@ extension GroupCoordinator {
 // MARK: - Kafka's classic protocol
 
 extension GroupCoordinator {
-    /// - Returns: `nil` if the answer is given already, or has to wait for the other members.
+    /// - Returns: `nil` if the response is already in the output, or waits for other members.
     mutating func join(
         _ request: ClassicJoin, _ call: CallNumber
     ) throws(Failure) -> GroupAnswer? {
@@ -142,7 +142,7 @@ extension GroupCoordinator {
         return nil
     }
 
-    /// - Returns: `nil` if the answer is given already, or has to wait for the leader's assignment.
+    /// - Returns: `nil` if the response is already in the output, or waits for the leader's assignment.
     mutating func sync(
         _ request: ClassicSync, _ call: CallNumber
     ) throws(Failure) -> GroupAnswer? {

@@ -10,9 +10,9 @@ extension GroupCoordinator {
         return .committed(results.map(\.refusal))
     }
 
-    /// What each entry of the request would commit, or why it may not.
+    /// Returns, for each entry of the request, the offset to commit or the error.
     ///
-    /// - Parameter fencing: whether it matters who commits.
+    /// - Parameter fencing: whether to validate the committing member.
     mutating func check(
         _ request: OffsetCommitRequest, fencing: Bool = true
     ) throws(Failure) -> [Result<CommittedOffset, Failure>] {
@@ -24,7 +24,7 @@ extension GroupCoordinator {
         }
     }
 
-    /// Refuses the offsets that would make the group grow, if they do not fit; the others are committed all the same.
+    /// X5: if the quota is exceeded, rejects only the offsets that would grow the group.
     mutating func admit(
         _ results: [Result<CommittedOffset, Failure>], to group: String
     ) -> [Result<CommittedOffset, Failure>] {
@@ -49,7 +49,7 @@ extension GroupCoordinator {
         context.output.records.append(.offset(group: group, committed))
     }
 
-    /// Who commits; `nil` for someone from outside, and where the members' partitions are not known.
+    /// Validates the committer; returns `nil` for non-members and for classic groups, whose ownership is unknown.
     private mutating func committer(
         _ request: OffsetCommitRequest
     ) throws(Failure) -> Committer? {
@@ -74,32 +74,31 @@ extension GroupCoordinator {
         else {
             throw Failure(
                 .unknownTopicOrPartition,
-                "there is no partition \(partition); it may have been deleted, or is too new to be known "
-                    + "here")
+                "there is no partition \(partition); it may have been deleted, or this broker's "
+                    + "metadata may be stale")
         }
         if let committer, !committer.has(partition) {
             throw Failure(
                 committer.member.isClassic ? .rebalanceInProgress : .staleMemberEpoch,
-                "member '\(committer.id)' does not have \(topic.name)-\(partition.partition) any more: drop its "
-                    + "records, another member reads them again")
+                "member '\(committer.id)' no longer owns \(topic.name)-\(partition.partition); discard its "
+                    + "records, which the new owner will consume again")
         }
         guard entry.offset >= 0 else {
             throw Failure(
                 .invalidRequest,
-                "offset \(entry.offset) can't be committed: the next record to be read has offset 0 or "
-                    + "more")
+                "offset \(entry.offset) can't be committed: offsets must not be negative")
         }
-        // The stored form has an `int16` for the length.
+        // The length is stored as an `int16`.
         let limit = min(context.settings.maxMetadataBytes, Int(Int16.max))
         guard entry.metadata.utf8.count <= limit else {
             throw Failure(
                 .offsetMetadataTooLarge,
-                "the text committed with an offset has \(entry.metadata.utf8.count) bytes; at most "
+                "the offset metadata has \(entry.metadata.utf8.count) bytes; at most "
                     + "\(limit) are allowed (offset.metadata.max.bytes)")
         }
         return CommittedOffset(
             partition: partition, topicName: topic.name, offset: entry.offset,
-            // Below 0 means unknown, as in Kafka's protocol.
+            // Negative means unknown, as in Kafka's protocol.
             leaderEpoch: entry.leaderEpoch.flatMap { $0.rawValue < 0 ? nil : $0 },
             metadata: entry.metadata,
             committedAt: context.wallClock)
@@ -107,10 +106,10 @@ extension GroupCoordinator {
 
     // MARK: New partitions
 
-    /// Groups read what is new in their topics from its beginning.
+    /// Commits offset 0 for new partitions of subscribed topics.
     ///
-    /// Nothing in a new partition is older than the members' wish to read the topic. But where a group has no offset,
-    /// members may begin at the end, and would leave out what was written before they heard of the partition.
+    /// G9: no record is skipped. Without a committed offset, members that reset to the latest offset would miss records
+    /// produced before they discovered the partition.
     mutating func beginNewPartitions(of changed: Set<TopicID>, since old: any GroupTopics) {
         for id in changed.sorted() {
             guard let topic = context.topics.topic(id) else { continue }
@@ -123,7 +122,7 @@ extension GroupCoordinator {
         }
     }
 
-    /// The same for what has come while a group had no members, in the topics that the last ones read.
+    /// Commits offset 0 for partitions added to the group's last topics while it was empty.
     mutating func beginGrownTopics(of group: String) {
         guard let known = consumers[group]?.head.knownTopics, !known.isEmpty else { return }
         begin(
@@ -132,10 +131,10 @@ extension GroupCoordinator {
             }, of: group)
     }
 
-    /// Notes that the group has read nothing of these, unless it has committed something there.
+    /// Commits offset 0 for those of the partitions that have no committed offset.
     ///
-    /// Members could skip records without these offsets, so they may overdraw the limit. They can't be exempt from it, because
-    /// one new topic adds them to any number of groups.
+    /// X5: these offsets may overdraw the quota, since members could skip records without them. They cannot be exempt,
+    /// because one new topic adds them to any number of groups.
     mutating func begin(_ partitions: [TopicPartition], of group: String) {
         var starts: [CommittedOffset] = []
         for partition in partitions.sorted() where offsets[group]?[partition] == nil {
@@ -169,7 +168,7 @@ extension GroupCoordinator {
                 refusals.append(
                     Failure(
                         .groupSubscribedToTopic,
-                        "members of group '\(group)' read '\(topic)'; stop them first"))
+                        "group '\(group)' is subscribed to '\(topic)'; stop its members first"))
             } else {
                 removeOffset(of: group, partition)
                 refusals.append(nil)
@@ -199,9 +198,9 @@ extension GroupCoordinator {
                 group: group, topicName: removed.topicName, partition: partition.partition))
     }
 
-    /// Forgets a group without members and offsets.
+    /// Removes a group that has no members and no offsets.
     private mutating func removeEmpty(_ group: String) {
-        // A client that was told its id finds out when it joins.
+        // A pending member finds out when it joins.
         classics[group]?.dismissCalls(&context)
         let isOnRecord =
             consumers.removeValue(forKey: group) != nil
@@ -215,7 +214,7 @@ extension GroupCoordinator {
             || pending[group] != nil
     }
 
-    /// Since when the group has had no members; 0 if it never had any, `nil` while it has.
+    /// Returns when the group became empty: 0 if it never had members, `nil` if it has some.
     private func emptySince(_ group: String) -> Int64? {
         if let group = consumers[group] {
             return group.members.isEmpty ? group.head.emptySince : nil
@@ -226,7 +225,7 @@ extension GroupCoordinator {
         return 0
     }
 
-    /// A topic that is made again under the name of a deleted one does not inherit its offsets.
+    /// Removes the offsets of deleted topics, so that a recreated topic does not inherit them.
     mutating func removeOffsetsOfDeletedTopics() {
         var deleted: [(group: String, topic: TopicID)] = []
         for (group, offsets) in offsets {
@@ -250,8 +249,7 @@ extension GroupCoordinator {
         }
     }
 
-    /// Removes the offsets of groups that have had no members for the retention time, and what is left of groups
-    /// without offsets.
+    /// Expires the offsets of groups that have been empty for the retention time, then empty groups without offsets.
     mutating func removeExpired() {
         let limit = context.wallClock - context.settings.offsetsRetention.milliseconds
         var expired: [(group: String, partition: TopicPartition)] = []
@@ -267,7 +265,7 @@ extension GroupCoordinator {
             removeOffset(of: group, partition)
         }
 
-        // A process that starts again soon finds the epochs that its group had.
+        // Keep recently emptied groups, so that a restarting member finds the group's epochs.
         let recent = context.wallClock - context.settings.retentionCheckInterval.milliseconds
         let left = (Array(consumers.keys) + classics.keys).filter { group in
             offsets[group] == nil && emptySince(group).map { $0 <= recent } == true
@@ -280,25 +278,25 @@ extension Result<CommittedOffset, Essentials.Failure> {
     var refusal: Failure? { if case .failure(let error) = self { error } else { nil } }
 }
 
-/// A member that commits.
+/// The member that sent a commit.
 struct Committer {
     var id: String
     var member: GroupMember
-    /// The epoch that it names, and those in which it was given partitions since.
+    /// The member epoch in the request.
     var epoch: Int32
     var givenIn: [TopicPartition: Int32]
 
-    /// Whether the member has, or is giving up, what it had in the epoch that it names.
+    /// Returns whether the member owns or is revoking the partition, and already had it in the request's epoch.
     func has(_ partition: TopicPartition) -> Bool {
         member.has(partition) && givenIn[partition] ?? 0 <= epoch
     }
 }
 
 extension ConsumerGroup {
-    /// Who commits; `nil` for someone from outside.
+    /// Validates the committing member; returns `nil` for a non-member.
     ///
-    /// A member without a stream has to name its newest epoch. One with a stream may not have come to the newest
-    /// event yet: it may name any epoch since the stream was opened, for what it has had since then.
+    /// G4: stale commits are rejected. A member without a stream must send its current epoch. One with a stream may lag
+    /// behind its events, so it may send any epoch since the stream opened, for partitions owned since that epoch.
     func committer(_ request: OffsetCommitRequest) throws(Failure) -> Committer? {
         let id = request.member
         if id.isEmpty, request.epoch < 0 {
@@ -313,8 +311,8 @@ extension ConsumerGroup {
             }
             throw Failure(
                 .staleMemberEpoch,
-                "member '\(id)' is in epoch \(member.epoch), not \(request.epoch); commit again with the "
-                    + "newer one, for the partitions that it still has")
+                "member '\(id)' is in epoch \(member.epoch), not \(request.epoch); retry with the current "
+                    + "epoch for the partitions that it still owns")
         }
         return Committer(
             id: id, member: member, epoch: request.epoch, givenIn: streams[id]?.givenIn ?? [:])

@@ -1,18 +1,16 @@
 internal import Coordination
 package import Essentials
 
-/// Offsets that a producer has sent in its open transaction: they count when that commits (T13).
+/// Offsets sent in an open transaction, which become visible only when it commits (T13).
 package struct PendingOffsets: Equatable, Sendable {
-    /// Of the transaction.
+    /// The transaction number.
     package var number: Int64
-    /// By partition.
+    /// Sorted by partition.
     package var offsets: [CommittedOffset]
 }
 
 extension GroupCoordinator {
-    /// The partitions in which a transaction may be about to commit an offset of the group.
-    ///
-    /// Whoever begins to read there has to wait for that (G5).
+    /// Returns the partitions with pending transactional offsets, which a new owner must wait for (G5).
     package func unstablePartitions(of group: String) -> Set<TopicPartition> {
         Set(pending[group]?.values.flatMap { $0.offsets.map(\.partition) } ?? [])
     }
@@ -20,7 +18,7 @@ extension GroupCoordinator {
     mutating func commit(
         _ request: OffsetCommitRequest, producerID: Int64, number: Int64
     ) throws(Failure) -> GroupAnswer {
-        // Producers of old say nothing of the member that has read the records (KIP-447).
+        // T13: zombies are fenced by member epoch. Producers older than KIP-447 send no member id or epoch.
         let isFenced = !request.member.isEmpty || request.epoch >= 0
         let group = request.group
         let results = admit(try check(request, fencing: isFenced), to: group)
@@ -43,7 +41,7 @@ extension GroupCoordinator {
 
     mutating func endTransaction(in group: String, producerID: Int64, number: Int64, commits: Bool)
     {
-        // The marker may come again, when the next transaction has sent its offsets.
+        // T8: a repeated marker must not end the next transaction, which may already have sent offsets.
         guard let known = pending[group]?[producerID], known.number <= number else { return }
         if commits, known.number == number {
             for var offset in known.offsets where !context.topics.isDeleted(offset.partition.topic)

@@ -1,17 +1,15 @@
 package import Coordination
 package import Essentials
 
-/// The groups of one partition of `__consumer_offsets`: their members, who has which partition, and how far
-/// they have read.
+/// The state machine for the groups of one `__consumer_offsets` partition: members, assignments and offsets.
 ///
-/// What happens goes into `step`, and what is to be written and told comes out. A broker that begins to
-/// coordinate makes a new value, gives it all committed records by `replay`, and then `loaded`.
+/// `step` takes an input and returns records, responses and events. A new coordinator passes all committed records to
+/// `replay`, then calls `finishLoading`.
 ///
-/// The value runs ahead of the log: `step` changes it at once. So whatever it tells, in answers, events and
-/// looks such as `describe`, is true only when the records of this step and of all earlier ones are committed.
-/// Whoever can't write them throws the value away, and loads a new one.
+/// The state runs ahead of the log. Responses, events and query results such as `describe` are valid only once the
+/// records of this and all earlier steps are committed (G5). If a write fails, discard the value and reload.
 package struct GroupCoordinator: Sendable {
-    /// What the log says of a group that is not loaded yet.
+    /// A group's replayed state, before `finishLoading`.
     private struct StoredGroup: Sendable {
         var owner = Principal.anonymous
         var head: GroupHead?
@@ -19,22 +17,22 @@ package struct GroupCoordinator: Sendable {
     }
 
     var context: StepContext
-    /// The groups that have, or last had, members of KIP-848's protocol.
+    /// The groups whose current or last members use the KIP-848 protocol.
     var consumers: [String: ConsumerGroup] = [:]
-    /// Those whose members share out the partitions themselves; none is in `consumers` too.
+    /// The classic groups, disjoint from `consumers`.
     var classics: [String: ClassicGroup] = [:]
-    /// What groups have committed, whether they have members or not.
+    /// Committed offsets by group, including groups without members.
     var offsets: [String: GroupOffsets] = [:]
-    /// What open transactions are going to commit, by group and producer id.
+    /// Pending transactional offsets, by group and producer id.
     var pending: [String: [Int64: PendingOffsets]] = [:]
-    /// Charged apart from the groups, so that those never block a transaction.
+    /// Charged separately, so that a full group quota never blocks a transaction.
     var pendingAccounts: StateAccounts
     private var stored: [String: StoredGroup] = [:]
 
     /// - Parameters:
     ///   - quota: limits the groups with their members and offsets.
     ///   - transactionQuota: limits the offsets of open transactions.
-    ///   - seed: for the ids of members that have none; a random one, but in tests.
+    ///   - seed: for generated member ids; fixed only in tests.
     package init(
         settings: GroupSettings, topics: any GroupTopics, quota: StateQuota? = nil,
         transactionQuota: StateQuota? = nil,
@@ -46,20 +44,20 @@ package struct GroupCoordinator: Sendable {
         pendingAccounts = StateAccounts(transactionQuota)
     }
 
-    /// Frees what is charged to the quotas, before the value is thrown away.
+    /// Releases the quota charges; call it before discarding the value.
     package mutating func close() {
         context.accounts.close()
         pendingAccounts.close()
     }
 
-    /// A record of the last step as it is to be written, with its group's owner.
+    /// Encodes a record of the last step, with its group's owner.
     package func encoded(_ record: GroupRecord) -> StoredRecord {
         record.encoded().owned(by: context.accounts.owner(of: record.group))
     }
 
     // MARK: Loading
 
-    /// Takes a committed record into account, before `loaded`.
+    /// Applies a committed record, before `finishLoading`.
     package mutating func replay(_ record: GroupRecord, owner: Principal = .anonymous) {
         stored[record.group, default: StoredGroup()].owner = owner
         switch record {
@@ -79,7 +77,7 @@ package struct GroupCoordinator: Sendable {
         case .memberRemoved(let group, let id):
             stored[group]?.members[id] = nil
         }
-        // The log may hold far more deleted groups than there ever were at a time.
+        // Drop deleted groups now: the log may hold far more of them than ever existed at once.
         let name = record.group
         if offsets[name]?.isEmpty == true { offsets[name] = nil }
         if !exists(name), stored[name]?.head == nil, stored[name]?.members.isEmpty == true {
@@ -87,7 +85,7 @@ package struct GroupCoordinator: Sendable {
         }
     }
 
-    /// All records are here: the members that they name have a whole session to be heard of again.
+    /// Builds the replayed groups and restarts their members' sessions.
     package mutating func loaded(now: MonotonicTime, wallClock: Int64) -> GroupOutput {
         begin(now, wallClock)
         removeOffsetsOfDeletedTopics()
@@ -106,7 +104,7 @@ package struct GroupCoordinator: Sendable {
                 let loaded = ConsumerGroup(
                     name: name, head: group.head, members: group.members, &context)
                 consumers[name] = loaded
-                // If nothing else had changed, these have come since the last coordinator shared out.
+                // The target was current, so these partitions were created after the previous coordinator computed it.
                 if let head = group.head, head.assignmentEpoch == head.epoch {
                     begin(loaded.partitionsWithoutHeir(context.topics), of: name)
                 }
@@ -120,7 +118,7 @@ package struct GroupCoordinator: Sendable {
     // MARK: Steps
 
     /// - Parameters:
-    ///   - caller: who is charged if the input makes a group grow; without one, the group's owner.
+    ///   - caller: the principal charged for growth; defaults to the group's owner.
     ///   - wallClock: milliseconds since 1970.
     package mutating func step(
         _ input: GroupInput, by caller: Principal? = nil, now: MonotonicTime, wallClock: Int64
@@ -137,7 +135,7 @@ package struct GroupCoordinator: Sendable {
                 context.output.events.append((stream, .ended(error)))
             }
         case .streamEnded(let stream, let isGone):
-            // A member that has left, or has another stream, is not concerned.
+            // Expected race: the member has already left or opened another stream.
             if let member = context.streams.removeValue(forKey: stream) {
                 consumers[member.group]?.streamEnded(member.member, isGone: isGone, &context)
                 settle(member.group)
@@ -203,7 +201,7 @@ package struct GroupCoordinator: Sendable {
         return context.output
     }
 
-    /// - Parameter work: returns `nil` if the call has its answer or has to wait for it.
+    /// - Parameter work: returns `nil` if it has responded itself or parked the request.
     private mutating func answer(
         _ call: CallNumber, _ work: (inout Self) throws(Failure) -> GroupAnswer?
     ) {
@@ -216,7 +214,7 @@ package struct GroupCoordinator: Sendable {
         }
     }
 
-    /// Ends what a step does to a group's members.
+    /// Finishes a step for one group: downgrades it if needed, emits its changes and updates its charge.
     mutating func settle(_ group: String, speaker: String? = nil) {
         if consumers[group]?.hasOnlyClassicMembers == true,
             let left = consumers.removeValue(forKey: group)
@@ -231,7 +229,7 @@ package struct GroupCoordinator: Sendable {
         charge(group)
     }
 
-    /// When `tick` is due; `nil` while nothing runs out.
+    /// When `tick` is due; `nil` without deadlines.
     package var nextDeadline: MonotonicTime? { context.deadlines.next }
 
     private mutating func tick() {

@@ -1,25 +1,25 @@
 package import Essentials
 
-/// What a group is about (KIP-848's states; those of classic groups are told in the same words).
+/// A group's state in KIP-848's terms, onto which classic states are mapped.
 package enum GroupState: Equatable, Sendable, CaseIterable {
     /// No members.
     case empty
-    /// The members of a classic group are to join again.
+    /// A classic group is waiting for its members to rejoin.
     case joining
-    /// The partitions are being shared out anew.
+    /// A new assignment is being computed.
     case assigning
-    /// Some member has yet to give up, or to take, a partition.
+    /// A member has yet to revoke or receive a partition.
     case reconciling
     case stable
 }
 
-/// Who shares out the partitions of a group.
+/// The rebalance protocol of a group.
 package enum GroupProtocol: Equatable, Sendable {
-    /// The coordinator (KIP-848).
+    /// The coordinator drives the assignment (KIP-848).
     case consumer
-    /// One of the members: Kafka's older protocol.
+    /// The group leader computes the assignment.
     case classic(type: String)
-    /// Offsets were committed, and there never was a member.
+    /// The group has only committed offsets and never had a member.
     case none
 }
 
@@ -37,7 +37,7 @@ package struct GroupSummary: Equatable, Sendable {
     }
 }
 
-/// A group for people who look.
+/// A group as shown to operators.
 package struct GroupDescription: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var id: String
@@ -49,9 +49,9 @@ package struct GroupDescription: Equatable, Sendable {
         package var topicPattern: String
         package var assigned: [TopicPartition]
         package var target: [TopicPartition]
-        /// Whether it speaks Kafka's older protocol.
+        /// Whether the member uses the classic protocol.
         package var isClassic = false
-        /// Its subscription and assignment in the form that the members of a classic group agree on among themselves.
+        /// The subscription and assignment in the classic protocol's encoding.
         package var classicMetadata: [UInt8] = []
         package var classicAssignment: [UInt8] = []
 
@@ -74,7 +74,7 @@ package struct GroupDescription: Equatable, Sendable {
 
     package var summary: GroupSummary
     package var epoch: Int32
-    /// The epoch that the partitions were last shared out for.
+    /// The group epoch for which the target assignment was computed.
     package var assignmentEpoch: Int32 = 0
     package var assignor: String
     package var members: [Member]

@@ -1,11 +1,11 @@
 internal import Coordination
 internal import Essentials
 
-/// Estimates of resident memory in bytes, which groups are charged by (X5).
+/// Estimates of resident memory in bytes, by which groups are charged (X5).
 enum Footprint {
-    /// A group without members and offsets, in all tables that name it.
+    /// A group without members or offsets, in all tables.
     static func group(_ name: String) -> Int { 1_024 + 2 * name.footprint }
-    /// The least for a member: enough that an ordinary subscription and assignment can change without growing.
+    /// The minimum per member, large enough that typical subscription and assignment changes cause no growth.
     static let member = 2_048
     /// A partition that the coordinator assigns, in all indexes.
     static let partition = 256
@@ -28,7 +28,7 @@ extension GroupMember {
         return max(Footprint.member, bytes)
     }
 
-    /// Where the coordinator assigns, it also indexes every partition that a classic member names.
+    /// The footprint including the index entries for every partition that a classic member lists.
     var footprintInConsumerGroup: Int {
         guard isClassic else { return footprint }
         let named = (toldPartitions + partitionsAtJoin).reduce(0) { $0 + $1.numbers.count }
@@ -52,7 +52,7 @@ extension GroupHead {
 }
 
 extension StepContext {
-    /// Lets a group grow by a member's request.
+    /// Admits growth caused by a member's request.
     ///
     /// - Throws: `GROUP_MAX_SIZE_REACHED`.
     mutating func admit(_ growth: Int, to group: String) throws(Failure) {
@@ -60,7 +60,7 @@ extension StepContext {
             growth, to: group, by: caller, isNew: isGroupNew, else: .groupMaxSizeReached)
     }
 
-    /// Whether a group may grow without a request, because topics have.
+    /// Returns whether growth caused by topic changes, and not by a request, is admitted.
     mutating func allows(_ growth: Int, to group: String, mayOverdraw: Bool = false) -> Bool {
         (try? accounts.admit(
             growth, to: group, by: nil, mayOverdraw: mayOverdraw, else: .groupMaxSizeReached))
@@ -69,13 +69,13 @@ extension StepContext {
 }
 
 extension GroupCoordinator {
-    /// Whether a request would create the group, rather than let one grow that is in use.
+    /// Returns whether the group has neither offsets nor members, so that a request counts as creating it.
     func isNew(_ group: String) -> Bool {
         offsets[group] == nil && consumers[group]?.members.isEmpty != false
             && classics[group]?.members.isEmpty != false
     }
 
-    /// 0 if nothing of the group is left.
+    /// Returns 0 if the group does not exist.
     func footprint(of group: String) -> Int {
         guard exists(group) else { return 0 }
         let members = consumers[group]?.footprint ?? classics[group]?.footprint ?? 0

@@ -1,56 +1,52 @@
 package import Coordination
 package import Essentials
 
-/// Names a stream that keeps a member in its group while it is open.
+/// Identifies a stream that keeps a member in its group while it is open.
 package struct MemberStream: Hashable, Sendable {
     package var number: UInt64
 
     package init(_ number: UInt64) { self.number = number }
 }
 
-/// What happens to the groups of a coordinator.
+/// An input of `GroupCoordinator.step`.
 package enum GroupInput: Sendable {
-    /// A member joins, or comes back, and is alive for as long as `stream` is open. Everything that it is to
-    /// know comes as a `MemberEvent`; also why it can't join.
+    /// A member joins or reconnects with a stream; all results, including errors, are `MemberEvent`s.
     case join(MemberHeartbeat, MemberStream, releasesAtOnce: Bool)
-    /// The stream is over.
-    ///
-    /// `isGone`: its member is certainly dead or has closed it, rather than silent or cut off.
+    /// The stream ended; `isGone` means that the member closed it or is known to be dead, not merely unreachable.
     case streamEnded(MemberStream, isGone: Bool)
-    /// A member that is heard of by heartbeats (KIP-848), or one with a stream that has given up partitions or
-    /// changes its subscription. Answered by `GroupAnswer.heartbeat`.
+    /// A KIP-848 heartbeat, or a streaming member's revocation or subscription change; responds with `heartbeat`.
     case heartbeat(MemberHeartbeat, CallNumber)
-    /// A member's answer to an `AssignmentTask`. Answered by `done`.
+    /// A member's result for an `AssignmentTask`; responds with `done`.
     case propose(ProposedAssignment, CallNumber)
-    /// A member leaves for good, known by its id or by its instance id. Answered by `done`.
+    /// Removes a member by member id or instance id; responds with `done`.
     case leave(group: String, member: String?, instance: String?, CallNumber)
 
     case classicJoin(ClassicJoin, CallNumber)
     case classicSync(ClassicSync, CallNumber)
-    /// Answered by `done`.
+    /// Responds with `done`.
     case classicHeartbeat(ClassicMemberID, CallNumber)
 
-    /// Answered by `committed`.
+    /// Responds with `committed`.
     case commit(OffsetCommitRequest, CallNumber)
-    /// Offsets that count when the producer's transaction with this number commits. Answered by `committed`.
+    /// Offsets that take effect when the producer's transaction `number` commits; responds with `committed`.
     case commitInTransaction(OffsetCommitRequest, producerID: Int64, number: Int64, CallNumber)
-    /// The marker of that transaction. Answered by `done`.
+    /// The marker of that transaction; responds with `done`.
     case endTransaction(group: String, producerID: Int64, number: Int64, commits: Bool, CallNumber)
-    /// Answered by `committed`.
+    /// Responds with `committed`.
     case deleteOffsets(group: String, [TopicPartition], CallNumber)
-    /// Answered by `done`.
+    /// Responds with `done`.
     case deleteGroup(String, CallNumber)
 
-    /// Topics were made, changed or deleted.
+    /// Topics were created, changed or deleted.
     case topicsChanged(any GroupTopics, Set<TopicID>)
     case settingsChanged(GroupSettings)
-    /// `nextDeadline` is there.
+    /// `nextDeadline` has been reached.
     case tick
 }
 
-/// Who and where a member's client is, for people who look.
+/// A member's client id and host, for display.
 package struct ClientIdentity: Equatable, Sendable {
-    /// Only its beginning, if the client gives itself a very long name.
+    /// Truncated to 200 characters.
     package let clientID: String
     package let host: String
 
@@ -60,17 +56,17 @@ package struct ClientIdentity: Equatable, Sendable {
     }
 }
 
-/// What a member of a consumer group says of itself (KIP-848, ConsumerGroupHeartbeat); `nil` means unchanged.
+/// A ConsumerGroupHeartbeat request (KIP-848); `nil` fields are unchanged.
 package struct MemberHeartbeat: Equatable, Sendable {
     /// Joins the group, without partitions.
     package static let joining: Int32 = 0
-    /// Leaves for good.
+    /// Leaves the group permanently.
     package static let leaving: Int32 = -1
-    /// Leaves, and will come back under the same instance id.
+    /// Leaves temporarily, to return with the same instance id.
     package static let leavingForAWhile: Int32 = -2
 
     package var group: String
-    /// Empty only when joining: then the coordinator makes one.
+    /// May be empty when joining, in which case the coordinator generates an id.
     package var member: String
     package var epoch: Int32
     package var instance: String?
@@ -79,13 +75,13 @@ package struct MemberHeartbeat: Equatable, Sendable {
     package var sessionTimeout: Duration?
     package var rebalanceTimeout: Duration?
     package var topics: [String]?
-    /// A regular expression for whole names of topics; empty for none.
+    /// A regular expression that must match whole topic names; empty for none.
     package var topicPattern: String?
-    /// The assignor that the member wants; empty for the default.
+    /// The preferred assignor; empty for the default.
     package var assignor: String?
-    /// Assignors that the member can carry out itself.
+    /// The client-side assignors that the member can run.
     package var ownAssignors: [String]?
-    /// All partitions that the member has.
+    /// All partitions that the member owns.
     package var owned: [TopicPartition]?
 
     package init(group: String, member: String, epoch: Int32) {
@@ -95,7 +91,7 @@ package struct MemberHeartbeat: Equatable, Sendable {
     }
 }
 
-/// How a member shared out the partitions of its group, by an assignor of its own.
+/// The result of a member's client-side assignor.
 package struct ProposedAssignment: Equatable, Sendable {
     package var group: String
     package var member: String
@@ -116,7 +112,7 @@ package struct ProposedAssignment: Equatable, Sendable {
     }
 }
 
-/// A member of a classic group, as it names itself in each call.
+/// The identity that a classic member sends in each request.
 package struct ClassicMemberID: Equatable, Sendable {
     package var group: String
     package var member: String
@@ -131,8 +127,7 @@ package struct ClassicMemberID: Equatable, Sendable {
     }
 }
 
-/// An assignor of the classic protocol that a member knows, and its subscription in the form that the members
-/// agree on among themselves.
+/// An assignor that a classic member supports, with the member's encoded subscription.
 package struct ClassicProtocol: Equatable, Sendable {
     package var name: String
     package var metadata: [UInt8]
@@ -143,9 +138,7 @@ package struct ClassicProtocol: Equatable, Sendable {
     }
 }
 
-/// Kafka's JoinGroup.
-///
-/// Answered by `classicJoined`, once all members have joined or the time for it is up.
+/// A JoinGroup request; responds with `classicJoined` once all members have joined or the rebalance times out.
 package struct ClassicJoin: Equatable, Sendable {
     package var id: ClassicMemberID
     package var client = ClientIdentity()
@@ -153,9 +146,9 @@ package struct ClassicJoin: Equatable, Sendable {
     package var rebalanceTimeout: Duration
     /// `consumer` for all consumers.
     package var protocolType: String
-    /// The preferred ones first.
+    /// In order of preference.
     package var protocols: [ClassicProtocol]
-    /// A new member without an instance id is first told its id, and joins with that (KIP-394).
+    /// Whether a new dynamic member must first obtain a member id and rejoin with it (KIP-394).
     package var requiresKnownMemberID: Bool
 
     package init(
@@ -171,9 +164,7 @@ package struct ClassicJoin: Equatable, Sendable {
     }
 }
 
-/// Kafka's SyncGroup.
-///
-/// Answered by `classicSynced`, once the leader has assigned.
+/// A SyncGroup request; responds with `classicSynced` once the leader has sent the assignment.
 package struct ClassicSync: Equatable, Sendable {
     package var id: ClassicMemberID
     /// Checked if given.
@@ -193,7 +184,7 @@ package struct ClassicSync: Equatable, Sendable {
     }
 }
 
-/// Offsets to be remembered.
+/// A request to commit offsets.
 package struct OffsetCommitRequest: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var partition: TopicPartition
@@ -213,10 +204,10 @@ package struct OffsetCommitRequest: Equatable, Sendable {
     }
 
     package var group: String
-    /// Empty for someone outside the group, who may commit only while it has no members.
+    /// Empty for a non-member, which may commit only while the group is empty.
     package var member: String
     package var instance: String?
-    /// The member's epoch, or the generation of a classic group; below 0 from outside.
+    /// The member epoch or classic generation; negative for a non-member.
     package var epoch: Int32
     package var entries: [Entry]
 

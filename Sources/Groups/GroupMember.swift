@@ -1,10 +1,10 @@
 package import Essentials
 
-/// The topics that a member wants to read.
+/// The topics that a member subscribes to.
 package struct Subscription: Hashable, Sendable {
-    /// Names, in order and each once.
+    /// Sorted, distinct topic names.
     package var topics: [String]
-    /// A regular expression for the names of more topics; empty for none.
+    /// A regular expression for additional topics; empty for none.
     package var pattern: String
 
     package init(topics: [String] = [], pattern: String = "") {
@@ -12,11 +12,11 @@ package struct Subscription: Hashable, Sendable {
         self.pattern = pattern
     }
 
-    /// About what it takes in a record.
+    /// The approximate encoded size.
     var byteCount: Int { topics.reduce(pattern.utf8.count) { $0 + $1.utf8.count + 2 } }
 }
 
-/// A member of a group, as it is on record.
+/// The persistent state of a group member.
 package struct GroupMember: Equatable, Sendable {
     package var instance: String?
     package var rack: String?
@@ -24,29 +24,29 @@ package struct GroupMember: Equatable, Sendable {
     package var sessionTimeout: Duration
     package var rebalanceTimeout: Duration
     package var subscription = Subscription()
-    /// The assignor that the member wants; empty for the default.
+    /// The preferred assignor; empty for the default.
     package var assignor = ""
     package var ownAssignors: [String] = []
 
-    /// Rises whenever the member is given partitions.
+    /// The member epoch, bumped whenever the member is assigned partitions.
     ///
-    /// So a member that names its newest epoch has heard of all that it was ever given, and what it then says
-    /// it has can be relied on. A classic group's members are all in the group's generation instead.
+    /// A member that sends its current epoch has seen all its assignments, so its owned partitions can be trusted. In a
+    /// classic group this is the generation.
     package var epoch: Int32 = 0
-    /// The newest epoch that the member has named itself: it may not have heard of the later ones.
+    /// The highest epoch that the member has sent; it may not have seen later ones.
     package var knownEpoch: Int32 = 0
-    /// What the member may read.
+    /// The partitions that the member may consume.
     package var assigned: Set<TopicPartition> = []
-    /// What it was asked to give up, and may still be at.
+    /// The partitions that it was asked to revoke and may still be processing.
     package var revoking: Set<TopicPartition> = []
-    /// What it will have in the end.
+    /// The member's target assignment.
     package var target: Set<TopicPartition> = []
-    /// A static member whose process is certainly gone: the next one with its instance id takes its place.
+    /// Whether this static member's process is gone, so that the next one with its instance id may replace it.
     package var isAway = false
 
-    /// The assignors that a member of Kafka's classic protocol knows; empty for all others.
+    /// The protocols that a classic member supports; empty for other members.
     package var protocols: [ClassicProtocol] = []
-    /// What the leader of a classic group assigned.
+    /// The encoded assignment of a classic member.
     package var classicAssignment: [UInt8] = []
 
     package init(sessionTimeout: Duration, rebalanceTimeout: Duration) {
@@ -54,14 +54,14 @@ package struct GroupMember: Equatable, Sendable {
         self.rebalanceTimeout = rebalanceTimeout
     }
 
-    /// How long the member may take to give up partitions.
+    /// The time allowed for revoking partitions.
     ///
-    /// That is never less than its session: one that is cut off does not hear of it, and stops when its session is
-    /// over.
+    /// At least the session timeout: an unreachable member misses the revocation and stops only when its session
+    /// expires.
     var timeToGiveUp: Duration { max(rebalanceTimeout, sessionTimeout) }
 
     var isClassic: Bool { !protocols.isEmpty }
-    /// Whether the member has what it is to have, and nothing else.
+    /// Whether the member owns exactly its target assignment.
     var isSettled: Bool { revoking.isEmpty && assigned == target }
 
     func has(_ partition: TopicPartition) -> Bool {
@@ -69,13 +69,13 @@ package struct GroupMember: Equatable, Sendable {
     }
 }
 
-/// What is on record of a group as a whole.
+/// The persistent group-level state.
 package struct GroupHead: Equatable, Sendable {
-    /// Kafka's older protocol, in which a member shares out the partitions.
+    /// The state specific to the classic protocol.
     package struct Classic: Equatable, Sendable {
         /// `consumer` for all consumers.
         package var protocolType: String
-        /// The assignor that all members know; empty before the first round.
+        /// The selected assignor; empty before the first generation.
         package var protocolName = ""
         package var leader = ""
 
@@ -86,14 +86,15 @@ package struct GroupHead: Equatable, Sendable {
         }
     }
 
-    /// The generation of a classic group; in others it rises when members, subscriptions or partitions change,
-    /// and whenever a member needs a newer epoch than it has.
+    /// The group epoch, or the generation of a classic group.
+    ///
+    /// It is bumped when members, subscriptions or partitions change, and when a member needs a new epoch.
     package var epoch: Int32 = 0
-    /// The epoch that the partitions were last shared out for.
+    /// The group epoch for which the target assignment was computed.
     package var assignmentEpoch: Int32 = 0
     /// When the last member left, in milliseconds since 1970; 0 while there are members.
     package var emptySince: Int64 = 0
-    /// The numbers of partitions that the last members shared out, while there are no members.
+    /// While the group is empty, the partition count of each topic in its last assignment.
     package var knownTopics: [TopicID: Int] = [:]
     package var classic: Classic?
 

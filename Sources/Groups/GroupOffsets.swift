@@ -1,9 +1,9 @@
 internal import Essentials
 
-/// How far a group has read, in every partition where it has said so.
+/// The committed offsets of one group.
 struct GroupOffsets: Sendable {
     private var byTopic: [TopicID: [Int32: CommittedOffset]] = [:]
-    /// Records have the names of topics as keys: each name stands for its newest topic only.
+    /// Records are keyed by topic name, so each name maps only to its latest topic id.
     private var ids: [String: TopicID] = [:]
 
     /// The sum of the footprints of the offsets.
@@ -24,7 +24,7 @@ struct GroupOffsets: Sendable {
 
     mutating func set(_ committed: CommittedOffset) {
         let topic = committed.partition.topic
-        // A topic that was made again: what the group had read of the old one is void.
+        // The topic was recreated: drop the offsets of the old one.
         if let old = ids.updateValue(topic, forKey: committed.topicName), old != topic {
             offsetBytes -=
                 byTopic.removeValue(forKey: old)?.values.reduce(0) { $0 + $1.footprint } ?? 0
@@ -47,13 +47,13 @@ struct GroupOffsets: Sendable {
         return removed
     }
 
-    /// Takes a tombstone into account, which names the topic.
+    /// Applies a tombstone, which identifies the topic by name.
     mutating func remove(topicName: String, partition: Int32) {
         guard let topic = ids[topicName] else { return }
         remove(TopicPartition(topic: topic, partition: partition))
     }
 
-    /// What is committed in a topic, by partition.
+    /// Returns a topic's committed offsets, sorted by partition.
     func offsets(in topic: TopicID) -> [CommittedOffset] {
         (byTopic[topic] ?? [:]).values.sorted { $0.partition < $1.partition }
     }

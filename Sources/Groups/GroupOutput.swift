@@ -1,26 +1,26 @@
 package import Coordination
 package import Essentials
 
-/// What a step asks for.
+/// The effects of a step.
 package struct GroupOutput: Sendable {
     /// To be appended to the log as one batch, before those of later steps.
     package var records: [GroupRecord] = []
-    /// To be given when `records`, and all before them, are committed.
+    /// To be sent once `records` and all earlier records are committed.
     package var answers: [(call: CallNumber, result: Result<GroupAnswer, Failure>)] = []
-    /// The same, for members with a stream; in this order.
+    /// Events for members with a stream, to be sent in order under the same condition.
     package var events: [(stream: MemberStream, event: MemberEvent)] = []
 
     package init() {}
 }
 
-/// What a call gets.
+/// The response to a successful request.
 package enum GroupAnswer: Equatable, Sendable {
     case heartbeat(HeartbeatAnswer)
-    /// The id of a new classic member, with which it is to join again (Kafka's MEMBER_ID_REQUIRED).
+    /// The id with which a new classic member must rejoin (`MEMBER_ID_REQUIRED`).
     case classicMemberID(String)
     case classicJoined(ClassicJoined)
     case classicSynced(ClassicSynced)
-    /// For each partition of the request, in its order, why it was refused.
+    /// The error, if any, for each partition in request order.
     case committed([Failure?])
     case done
 }
@@ -29,7 +29,7 @@ package struct HeartbeatAnswer: Equatable, Sendable {
     package var member: String
     package var epoch: Int32
     package var heartbeatInterval: Duration
-    /// All that the member may have; `nil` when that is what it was told last.
+    /// The member's full assignment; `nil` if unchanged.
     package var assignment: [TopicPartition]?
 
     package init(
@@ -42,12 +42,12 @@ package struct HeartbeatAnswer: Equatable, Sendable {
     }
 }
 
-/// What a member with a stream is told.
+/// An event sent on a member's stream.
 package enum MemberEvent: Equatable, Sendable {
     case assigned(MemberAssignment)
-    /// Share out the group's partitions, and answer with `GroupInput.propose`.
+    /// Asks the member to run its client-side assignor and reply with `GroupInput.propose`.
     case assign(AssignmentTask)
-    /// The member is not in the group any more, or could not join; last.
+    /// The final event: the member was removed or could not join.
     case ended(Failure)
 }
 
@@ -55,7 +55,7 @@ package struct MemberAssignment: Equatable, Sendable {
     package var member: String
     package var epoch: Int32
     package var sessionTimeout: Duration
-    /// All that the member may read from now on, with what the group has committed there.
+    /// The member's full assignment, with the committed offsets.
     package var partitions: [(partition: TopicPartition, committed: CommittedOffset?)]
 
     package init(
@@ -75,14 +75,14 @@ package struct MemberAssignment: Equatable, Sendable {
     }
 }
 
-/// What an assignor of a member's own has to share out.
+/// The input for a client-side assignor.
 package struct AssignmentTask: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var id: String
         package var instance: String?
         package var rack: String?
         package var topics: [TopicID]
-        /// By the last assignment.
+        /// The member's previous target assignment.
         package var partitions: [TopicPartition]
 
         package init(
@@ -117,7 +117,7 @@ package struct AssignmentTask: Equatable, Sendable {
     }
 }
 
-/// The answer to Kafka's JoinGroup.
+/// A JoinGroup response.
 package struct ClassicJoined: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var id: String
@@ -136,9 +136,9 @@ package struct ClassicJoined: Equatable, Sendable {
     package var protocolType: String
     package var protocolName: String
     package var leader: String
-    /// For the leader only, which assigns; the others get none.
+    /// Empty except for the leader.
     package var members: [Member]
-    /// The leader need not assign: all keep what they have (KIP-814).
+    /// Whether the leader must skip the assignment, because all members keep theirs (KIP-814).
     package var skipsAssignment: Bool
 
     package init(
@@ -155,7 +155,7 @@ package struct ClassicJoined: Equatable, Sendable {
     }
 }
 
-/// The answer to Kafka's SyncGroup.
+/// A SyncGroup response.
 package struct ClassicSynced: Equatable, Sendable {
     package var protocolType: String
     package var protocolName: String

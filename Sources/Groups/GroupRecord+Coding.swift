@@ -5,7 +5,7 @@ internal import SwiftProtobuf
 
 internal import FoundationEssentials
 
-/// What a key begins with; Kafka has the numbers up to some tens.
+/// The key prefixes; those from 100 up avoid the range that Kafka uses.
 private enum KeyKind {
     static let offset: Int16 = 1
     static let group: Int16 = 100
@@ -13,7 +13,7 @@ private enum KeyKind {
     static let pending: Int16 = 103
 }
 
-/// The form of a committed offset's value that Kafka calls 3.
+/// The version of Kafka's OffsetCommitValue that is written.
 private let offsetValueVersion: Int16 = 3
 
 extension GroupRecord {
@@ -55,9 +55,9 @@ extension GroupRecord {
         }
     }
 
-    /// Reads what `encoded` gave; `nil` for a kind of record that this release does not know.
+    /// Decodes the result of `encoded`; returns `nil` for an unknown record kind.
     ///
-    /// - Throws: `CORRUPT_MESSAGE` for anything that `encoded` can't have made.
+    /// - Throws: `CORRUPT_MESSAGE` if the record is malformed.
     package init?(_ encoded: StoredRecord) throws(Failure) {
         var key = KafkaFieldReader(encoded.key)
         let record: GroupRecord
@@ -105,7 +105,7 @@ extension GroupRecord {
             return nil
         }
         guard key.isAtEnd else {
-            throw Failure(.corruptMessage, "a record's key is longer than it says")
+            throw Failure(.corruptMessage, "a record's key has trailing bytes")
         }
         self = record
     }
@@ -133,14 +133,14 @@ extension CommittedOffset {
         var value = KafkaFieldReader(bytes)
         let version = try value.readInt16()
         guard version == offsetValueVersion else {
-            throw Failure(.corruptMessage, "a committed offset has the unknown form \(version)")
+            throw Failure(.corruptMessage, "a committed offset has the unknown version \(version)")
         }
         let offset = Offset(try value.readInt64())
         let leaderEpoch = LeaderEpoch(try value.readInt32())
         let metadata = try value.readString()
         let committedAt = try value.readInt64()
         guard value.isAtEnd, offset >= 0, leaderEpoch >= .none else {
-            throw Failure(.corruptMessage, "a committed offset makes no sense")
+            throw Failure(.corruptMessage, "a committed offset is malformed")
         }
         self.init(
             partition: partition, topicName: topicName, offset: offset,
@@ -169,10 +169,10 @@ extension PendingOffsets {
 
     fileprivate init(_ wire: WirePendingOffsetsValue) throws(Failure) {
         let offsets = try wire.offsets.map { stored throws(Failure) in
-            // The texts have to fit into the record that a commit makes of them.
+            // The strings must fit the offset record that the commit will write.
             guard let topic = TopicID(bytes: stored.topicID), stored.offset >= 0,
                 max(stored.topic.utf8.count, stored.metadata.utf8.count) <= Int(Int16.max)
-            else { throw Failure(.corruptMessage, "an offset of a transaction makes no sense") }
+            else { throw Failure(.corruptMessage, "a transactional offset is malformed") }
             return CommittedOffset(
                 partition: TopicPartition(topic: topic, partition: stored.partition),
                 topicName: stored.topic, offset: Offset(stored.offset),
@@ -205,7 +205,7 @@ extension GroupHead {
 
     fileprivate init(_ wire: WireGroupValue) throws(Failure) {
         guard wire.epoch >= 0, wire.assignmentEpoch >= 0, wire.emptySince >= 0 else {
-            throw Failure(.corruptMessage, "a group's record makes no sense")
+            throw Failure(.corruptMessage, "a group record is malformed")
         }
         self.init()
         epoch = wire.epoch
@@ -213,7 +213,7 @@ extension GroupHead {
         emptySince = wire.emptySince
         for topic in wire.knownTopics {
             guard let id = TopicID(bytes: topic.topicID), topic.partitions >= 0 else {
-                throw Failure(.corruptMessage, "a topic that a group has read makes no sense")
+                throw Failure(.corruptMessage, "a topic in a group record is malformed")
             }
             knownTopics[id] = Int(topic.partitions)
         }
@@ -258,7 +258,7 @@ extension GroupMember {
 
     fileprivate init(_ wire: WireGroupMemberValue) throws(Failure) {
         guard wire.memberEpoch >= 0, wire.sessionTimeoutMs >= 0, wire.rebalanceTimeoutMs >= 0 else {
-            throw Failure(.corruptMessage, "a member's record makes no sense")
+            throw Failure(.corruptMessage, "a member record is malformed")
         }
         self.init(
             sessionTimeout: .milliseconds(wire.sessionTimeoutMs),

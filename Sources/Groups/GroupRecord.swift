@@ -1,13 +1,13 @@
 package import Essentials
 
-/// How far a group has read in one partition.
+/// A group's committed offset in one partition.
 package struct CommittedOffset: Equatable, Sendable {
     package var partition: TopicPartition
-    /// The name that the topic had.
+    /// The topic's name at commit time.
     package var topicName: String
     /// The next record to be read.
     package var offset: Offset
-    /// Of the last record that was read; `nil` if its reader did not say.
+    /// The leader epoch of the last consumed record; `nil` if unknown.
     package var leaderEpoch: LeaderEpoch?
     package var metadata: String
     /// Milliseconds since 1970.
@@ -26,7 +26,7 @@ package struct CommittedOffset: Equatable, Sendable {
     }
 }
 
-/// One record of `__consumer_offsets`: the newest of each key counts.
+/// A record of `__consumer_offsets`; the latest value of each key wins.
 package enum GroupRecord: Equatable, Sendable {
     case offset(group: String, CommittedOffset)
     case offsetRemoved(group: String, topicName: String, partition: Int32)

@@ -1,12 +1,12 @@
 package import Essentials
 
-/// What groups need to know of the cluster's topics, at one moment.
+/// A snapshot of the topic metadata that groups need.
 package protocol GroupTopics: Sendable {
     func topic(named name: String) -> GroupTopic?
     func topic(_ id: TopicID) -> GroupTopic?
-    /// The topics whose names match; for subscriptions by pattern, which leave out internal topics.
+    /// Returns the non-internal topics whose names match.
     func topics(where matches: (String) -> Bool) -> [GroupTopic]
-    /// Whether the topic was certainly deleted, rather than only not being known here.
+    /// Returns whether the topic is known to be deleted, as opposed to not yet known to this broker.
     func isDeleted(_ id: TopicID) -> Bool
     /// The racks that have a replica of the partition; empty when unknown.
     func racks(of partition: TopicPartition) -> Set<String>
@@ -16,7 +16,7 @@ package struct GroupTopic: Equatable, Sendable {
     package var id: TopicID
     package var name: String
     package var partitionCount: Int
-    /// Brokers keep it for themselves: patterns leave it out.
+    /// Internal topics never match a pattern.
     package var isInternal: Bool
 
     package init(id: TopicID, name: String, partitionCount: Int, isInternal: Bool = false) {

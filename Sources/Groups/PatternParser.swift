@@ -1,14 +1,12 @@
 import Essentials
 
-/// Reads a regular expression in RE2's syntax into the instructions that match it.
+/// Compiles a regular expression in RE2 syntax to matcher instructions.
 ///
-/// Every part is a piece of program of its own, with relative distances, so that parts are put together and
-/// repeated by copying them.
+/// Jumps are relative, so subexpressions can be concatenated and repeated by copying.
 struct PatternParser {
     private typealias Program = [PatternInstruction]
 
-    /// Bounds what one expression costs: `(x{1000}){1000}` is a short text, and a coordinator compares it with the
-    /// names of all topics.
+    /// Bounds the cost of one expression: `(x{1000}){1000}` is short, yet is matched against every topic name.
     static let maxInstructions = 2_000
     private static let maxDepth = 100
     private static let maxRepetitions = 1_000
@@ -41,10 +39,10 @@ struct PatternParser {
             : "its end"
         return Failure(
             .invalidRegularExpression,
-            "the regular expression for topics is wrong at \(place): \(what)")
+            "the topic pattern is invalid at \(place): \(what)")
     }
 
-    /// What a terminal may obey is written as an escape.
+    /// Escapes control characters.
     private func visible(_ character: Unicode.Scalar) -> String {
         character.properties.generalCategory == .control
             ? character.escaped(asASCII: true) : String(character)
@@ -65,12 +63,12 @@ struct PatternParser {
     private mutating func takeNumber() -> Int? {
         let digits = characters[position...].prefix { ("0"..."9").contains($0) }
         position += digits.count
-        // More digits than any number that is allowed has are as wrong as the largest.
+        // Nine digits already exceed every limit, so the rest can be ignored.
         return digits.isEmpty
             ? nil : digits.prefix(9).reduce(0) { $0 * 10 + Int($1.value - 0x30) }
     }
 
-    // MARK: Parts
+    // MARK: Subexpressions
 
     private mutating func alternatives() throws(Failure) -> Program {
         var parts = [try sequence()]
@@ -111,7 +109,7 @@ struct PatternParser {
     }
 
     private func tooLarge(at place: Int) -> Failure {
-        problem("with this part it takes too much memory; repeat less", at: place)
+        problem("the compiled pattern takes too much memory; reduce repetitions", at: place)
     }
 
     private func literal(_ character: Unicode.Scalar) -> PatternInstruction {
@@ -159,7 +157,7 @@ struct PatternParser {
         return program
     }
 
-    /// Reads what follows `(?`, and returns whether that was all, as in `(?i)`.
+    /// Parses what follows `(?`, and returns whether the group ended, as in `(?i)`.
     private mutating func groupKind(from start: Int) throws(Failure) -> Bool {
         if take("P<") || take("<") {
             let name = characters[position...].prefix { CharacterRanges.word.contains($0.value) }
@@ -177,7 +175,7 @@ struct PatternParser {
             case ")": return true
             case "-": isOn = false
             case "i": ignoresCase = isOn
-            // These change nothing for a name in one line that matches as a whole.
+            // These flags do not affect a whole match of a single-line name.
             case "m", "s", "U": break
             default: throw unknownGroup(at: start)
             }
@@ -187,7 +185,7 @@ struct PatternParser {
 
     private func unknownGroup(at start: Int) -> Failure {
         problem(
-            "this kind of group is not known; there are (…), (?:…), (?<name>…), (?i) and (?i:…)",
+            "this kind of group is not known; use (…), (?:…), (?<name>…), (?i) or (?i:…)",
             at: start)
     }
 
@@ -200,7 +198,7 @@ struct PatternParser {
         _ = take("?")
         let second = position
         guard try repetition() == nil else {
-            throw problem("this repeats what is repeated already; put that in a group", at: second)
+            throw problem("the expression is already repeated; wrap it in a group", at: second)
         }
         guard (part.count + 2) * max(least + 1, most ?? 0) <= Self.maxInstructions else {
             throw tooLarge(at: start)
@@ -215,7 +213,7 @@ struct PatternParser {
         return program
     }
 
-    /// The least and the most repetitions that are asked for here; `nil` if none are.
+    /// Parses a quantifier and returns its bounds; `nil` if there is none.
     private mutating func repetition() throws(Failure) -> (least: Int, most: Int?)? {
         if take("*") { return (0, nil) }
         if take("+") { return (1, nil) }
@@ -226,16 +224,16 @@ struct PatternParser {
         let most = take(",") ? takeNumber() : least
         let isOpen = position > start + 1 && characters[position - 1] == ","
         guard let least, take("}") else {
-            // What does not look like a repetition is text.
+            // A brace that does not start a valid quantifier is a literal.
             position = start
             return nil
         }
         guard max(least, most ?? 0) <= Self.maxRepetitions else {
             throw problem(
-                "more than \(Self.maxRepetitions) repetitions are not possible", at: start)
+                "at most \(Self.maxRepetitions) repetitions are allowed", at: start)
         }
         guard isOpen || least <= most ?? 0 else {
-            throw problem("the smaller number comes first", at: start)
+            throw problem("the smaller number must come first", at: start)
         }
         return (least, isOpen ? nil : most)
     }
@@ -288,7 +286,7 @@ struct PatternParser {
         return character
     }
 
-    /// The character of `\x41` or `\x{41}`, whose number begins here.
+    /// Parses the digits of `\x41` or `\x{41}`.
     private mutating func hexadecimal(from start: Int) throws(Failure) -> Unicode.Scalar {
         let isLong = take("{")
         let digits = characters[position...].prefix(isLong ? 6 : 2).prefix {
@@ -298,11 +296,11 @@ struct PatternParser {
         let number = UInt32(String(String.UnicodeScalarView(digits)), radix: 16)
         guard let number, let character = Unicode.Scalar(number),
             isLong ? take("}") : digits.count == 2
-        else { throw problem("the number of this character can't be read", at: start) }
+        else { throw problem("the hexadecimal escape is invalid", at: start) }
         return character
     }
 
-    /// A class such as `[a-z_[:digit:]]`, which begins here.
+    /// Parses a class such as `[a-z_[:digit:]]`.
     private mutating func characterClass() throws(Failure) -> CharacterRanges {
         let start = position
         position += 1
@@ -332,12 +330,12 @@ struct PatternParser {
         position += name.count
         guard let set = CharacterRanges.posix(String(String.UnicodeScalarView(name))), take(":]")
         else {
-            throw problem("there is no such class; there are [:alpha:], [:digit:], …", at: start)
+            throw problem("there is no such class; use [:alpha:], [:digit:], …", at: start)
         }
         return isInverted ? set.inverted : set
     }
 
-    /// One character, or two with a dash between them.
+    /// Parses one character, or a range such as `a-z`.
     private mutating func range() throws(Failure) -> ClosedRange<UInt32> {
         let start = position
         let lower = try classCharacter().value

@@ -1,10 +1,9 @@
 import Essentials
 
-/// Finds out how many partitions of which topics each member gets, as a flow of partitions to members.
+/// Computes how many partitions of each topic each member gets, as a minimum-cost flow.
 ///
-/// Unequal shares, moves and foreign racks are costs, each of which outweighs all of the next. Partitions and members
-/// that can't be told apart share a node, so that a group whose members all subscribe to the same topics takes
-/// time in proportion to its size.
+/// The costs are imbalance, moves and rack mismatches, each outweighing all of the next. Interchangeable partitions and
+/// members share a node, so a group with identical subscriptions takes linear time.
 struct SharingNetwork {
     /// Partitions of one topic that have replicas in the same racks.
     struct Bundle {
@@ -13,19 +12,19 @@ struct SharingNetwork {
         var partitions: [Int] = []
     }
 
-    /// Partitions and members that have nothing to do with others.
+    /// An independent subproblem.
     struct Part {
         var bundles: [Bundle]
         var members: [Int]
     }
 
-    /// Members in one rack with the same topics: what one of them may have, all may have.
+    /// Members with the same rack and topics, which are eligible for the same partitions.
     private struct Team: Hashable {
         var topics: [Int]
         var rack: String?
     }
 
-    /// A way that partitions can take, from or to something with this number.
+    /// An arc, with the index of the member or member class that it leads to.
     private typealias Way = (number: Int, arc: Int)
 
     let bundles: [Bundle]
@@ -33,16 +32,16 @@ struct SharingNetwork {
     private var network: FlowNetwork
     private let firstMemberNode: Int
     private let average: Int
-    /// For each bundle, the members who have some of it.
+    /// For each bundle, the arcs to its current owners.
     private var keepers: [[Way]] = []
-    /// For each bundle, the teams that may have any of it.
+    /// For each bundle, the arcs to the eligible member classes.
     private var teams: [[Way]] = []
-    /// For each team, its members.
+    /// For each member class, the arcs to its members.
     private var joined: [[Way]]
-    /// For each member, what it gets up to the average, the one above it, and the rest.
+    /// For each member, the arcs for its load up to the average, for one more, and for the rest.
     private var loads: [[Int]] = []
 
-    /// `nil` if nobody subscribes to any of this.
+    /// Solves a subproblem; returns `nil` if none of its topics has a subscriber.
     init?(_ part: Part, of table: AssignmentTable, current: [Int?]) {
         let bundles = part.bundles.filter { !$0.partitions.isEmpty }
         var topics = [[Int]](repeating: [], count: table.members.count)
@@ -122,30 +121,30 @@ struct SharingNetwork {
         return bundle.racks.contains(rack) ? 0 : 1
     }
 
-    // MARK: What it found
+    // MARK: Results
 
     var teamCount: Int { joined.count }
 
-    /// How many partitions of the bundle each of their owners keeps.
+    /// Returns how many partitions of the bundle each current owner keeps.
     func kept(of bundle: Int) -> [Int: Int] {
         Dictionary(uniqueKeysWithValues: keepers[bundle].map { ($0.number, network.flow($0.arc)) })
     }
 
-    /// How many other partitions of the bundle each team gets.
+    /// Returns how many partitions of the bundle move to each member class.
     func taken(of bundle: Int) -> [(team: Int, count: Int)] {
         teams[bundle].map { ($0.number, network.flow($0.arc)) }
     }
 
-    /// How many partitions that they did not have the members of a team get.
+    /// Returns how many new partitions each member of a class receives.
     func takers(in team: Int) -> [(member: Int, count: Int)] {
         joined[team].map { ($0.number, network.flow($0.arc)) }.filter { $0.1 > 0 }
     }
 
-    /// The parts of the group whose shares are still too unequal.
+    /// Returns the subproblems that are still unbalanced.
     ///
-    /// Everybody gets the average, rounded down or up, unless subscriptions are in the way. Then some have more
-    /// and can't pass it on to anybody with less: they, and all to whom they can pass on something, have an average
-    /// of their own. So have those with less, and all who can pass on something to them.
+    /// Each member gets the average, rounded down or up, unless subscriptions prevent it. Overloaded members and all
+    /// members they can pass partitions to form a subproblem with its own average. So do underloaded members and all
+    /// members that can pass partitions to them.
     func unevenParts() -> [Part] {
         var above: [Int] = []
         var below: [Int] = []

@@ -1,9 +1,7 @@
 internal import Coordination
 internal import Essentials
 
-/// What a step knows of the world, and what it asks for.
-///
-/// It outlives the step, but for `output`: groups are handed it beside what is their own.
+/// The environment and output of a step, shared by all groups; only `output` is reset between steps.
 struct StepContext: Sendable {
     var settings: GroupSettings
     var topics: any GroupTopics
@@ -16,19 +14,19 @@ struct StepContext: Sendable {
     var streams: [MemberStream: MemberName] = [:]
     var generator: SeededGenerator
     var accounts: StateAccounts
-    /// Whose request this step is; `nil` if the coordinator acts by itself.
+    /// The principal that sent this step's request; `nil` for steps without one.
     var caller: Principal?
     /// Whether that request is a join that creates its group.
     var isGroupNew = false
 
-    /// An id for a member that has none; it begins with the client's name, so that people recognise it.
+    /// Generates a member id, prefixed with the client id to make it recognizable.
     mutating func newMemberID(for client: ClientIdentity) -> String {
         let id = UniqueID.random(using: &generator).description
         let name = client.clientID.unicodeScalars.prefix(40).filter { !$0.isControl }
         return name.isEmpty ? id : "\(String(String.UnicodeScalarView(name)))-\(id)"
     }
 
-    /// Has what has changed in a group written.
+    /// Appends the records for a group's changes to the output.
     mutating func write(
         _ group: String, _ head: GroupHead?, _ members: [String: GroupMember],
         changed: Set<String>
@@ -41,7 +39,7 @@ struct StepContext: Sendable {
         }
     }
 
-    /// The time that a member may ask for.
+    /// Validates a requested session timeout.
     ///
     /// - Throws: `INVALID_SESSION_TIMEOUT`.
     func checkSessionTimeout(_ timeout: Duration) throws(Failure) {
@@ -49,7 +47,7 @@ struct StepContext: Sendable {
         guard range.contains(timeout) else {
             throw Failure(
                 .invalidSessionTimeout,
-                "a session timeout of \(timeout.milliseconds) ms is not allowed: ask for "
+                "a session timeout of \(timeout.milliseconds) ms is not allowed: use "
                     + "\(range.lowerBound.milliseconds) to \(range.upperBound.milliseconds) ms")
         }
     }
@@ -76,16 +74,16 @@ struct MemberName: Hashable, Sendable {
     var member: String
 }
 
-/// What runs out.
+/// The timers of a group coordinator.
 enum GroupDeadline: Hashable, Sendable {
-    /// Nothing was heard of the member.
+    /// The member's session timeout.
     case session(MemberName)
-    /// The member has not given up what it was asked for, or has not joined or synced.
+    /// The member's deadline to revoke partitions or to rejoin.
     case rebalance(MemberName)
-    /// Partitions may be shared out again, or have to be.
+    /// The deadline handled by `assignmentIsDue`.
     case assignment(group: String)
-    /// A round of a classic group is over.
+    /// The end of a classic group's current phase.
     case round(group: String)
-    /// It is time to look for old offsets.
+    /// The next check for expired offsets.
     case retention
 }

@@ -1,31 +1,30 @@
 package import Essentials
 
-/// A regular expression for names of topics, in RE2's syntax.
+/// A regular expression for topic names, in RE2 syntax.
 ///
-/// It takes time in proportion to the name's length, whatever the expression: it comes from strangers.
+/// Patterns are untrusted input, so matching takes time linear in the length of the name.
 package struct TopicPattern: Equatable, Sendable {
     package let text: String
     private let program: [PatternInstruction]
 
-    /// - Throws: `INVALID_REGULAR_EXPRESSION`, with the place and what is wrong there.
+    /// - Throws: `INVALID_REGULAR_EXPRESSION`, with the position and the reason.
     package init(_ text: String) throws(Failure) {
         self.text = text
         var parser = PatternParser(text)
         program = try parser.parse()
     }
 
-    /// How much a comparison with one name may cost; 1 is very little.
+    /// The relative cost of one match: the number of instructions.
     var cost: Int { program.count }
 
     package static func == (left: Self, right: Self) -> Bool { left.text == right.text }
 
     /// Whether the whole name matches.
     package func matches(_ name: String) -> Bool {
-        // All ways through the expression are followed at once, one character of the name after the other
-        // (Thompson's algorithm), so none is tried twice.
+        // Thompson's algorithm: advance all NFA states together, one character at a time, without backtracking.
         let characters = name.unicodeScalars.map(\.value)
         var places: [Int] = []
-        // For each instruction, up to which character it was reached last.
+        // The last position at which each instruction was reached.
         var reached = [Int](repeating: -1, count: program.count + 1)
         reach(0, at: 0, of: characters, &places, &reached)
         for (position, character) in characters.enumerated() {
@@ -42,12 +41,12 @@ package struct TopicPattern: Equatable, Sendable {
         return reached[program.count] == characters.count
     }
 
-    /// What every name that matches begins with: `orders-` for `orders-.*`.
+    /// The literal prefix of every match: `orders-` for `orders-.*`.
     package var commonPrefix: String {
         var prefix = ""
         for instruction in program {
             if case .check = instruction { continue }
-            // Up to the first choice there is one way through the expression.
+            // The prefix ends at the first branch or character class.
             guard case .character(let set) = instruction, set.ranges.count == 1,
                 let range = set.ranges.first,
                 range.count == 1, let character = Unicode.Scalar(range.lowerBound)
@@ -57,7 +56,7 @@ package struct TopicPattern: Equatable, Sendable {
         return prefix
     }
 
-    /// Adds the instructions that wait for a character and are reached from `start` without one.
+    /// Adds the character instructions in the epsilon closure of `start`.
     private func reach(
         _ start: Int, at position: Int, of characters: [UInt32], _ places: inout [Int],
         _ reached: inout [Int]
@@ -80,19 +79,17 @@ package struct TopicPattern: Equatable, Sendable {
     }
 }
 
-/// A step of an expression; where nothing else is said, the next one follows.
-///
-/// Distances are relative to the step.
+/// An NFA instruction; jumps are relative, and other instructions fall through.
 enum PatternInstruction: Sendable {
-    /// Takes one character, which must be in the set.
+    /// Consumes one character, which must be in the set.
     case character(CharacterRanges)
     case jump(Int)
-    /// Goes on both with the next instruction and with one at a distance.
+    /// Continues both at the next instruction and at the given distance.
     case split(Int)
     case check(PatternCondition)
 }
 
-/// What is asked of a place between two characters.
+/// A zero-width assertion.
 enum PatternCondition: Sendable {
     case start
     case end

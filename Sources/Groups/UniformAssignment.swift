@@ -1,5 +1,4 @@
-/// Shares that are as equal as the subscriptions allow; of those, the ones with the fewest moves; and of those, the
-/// ones with the most partitions that have a replica in their member's rack.
+/// The uniform assignor: as balanced as subscriptions allow, then fewest moves, then best rack locality.
 struct UniformAssignment {
     private let table: AssignmentTable
     private let current: [Int?]
@@ -16,7 +15,7 @@ struct UniformAssignment {
                 let network = SharingNetwork(part, of: table, current: assignment.current)
             else { continue }
             assignment.deal(by: network)
-            // These are shared out again, each by itself.
+            // Solve each unbalanced subproblem again separately.
             open += network.unevenParts()
         }
         return assignment.owners
@@ -46,7 +45,7 @@ struct UniformAssignment {
         }
     }
 
-    /// Turns the numbers of partitions that the network found into partitions.
+    /// Converts the network's partition counts into concrete partitions.
     private mutating func deal(by network: SharingNetwork) {
         var pools = [[Int]](repeating: [], count: network.teamCount)
         for (place, bundle) in network.bundles.enumerated() {
@@ -66,7 +65,7 @@ struct UniformAssignment {
             }
         }
         for (team, pool) in pools.enumerated() {
-            // In turns, so that the partitions of one busy topic go to several members.
+            // Round-robin, so that the partitions of a busy topic spread over several members.
             var takers = network.takers(in: team)
             var rest = pool[...]
             while !takers.isEmpty {

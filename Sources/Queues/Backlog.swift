@@ -1,10 +1,10 @@
 internal import Essentials
 internal import Records
 
-/// The unfinished records of one partition, indexed so that no operation on one of them visits the others.
+/// The unfinished records of one partition, indexed so that no operation on one record scans the others (SG2).
 ///
-/// Every change of an entry goes through `replace`, which keeps the indexes in step. An entry is in at most one of
-/// `delayed`, `ready`, `locks` and `dead`; one that waits behind its key, or whose dead letter is being written, is in none.
+/// Every change goes through `replace`, which maintains the indexes. An entry is in at most one of `delayed`, `ready`,
+/// `locks` and `dead`; it is in none while blocked by its key or while its dead letter is being written.
 struct Backlog: Sendable {
     /// The entries among `pageSize` consecutive offsets, which are stored together.
     private struct Page: Sendable {
@@ -25,13 +25,13 @@ struct Backlog: Sendable {
     /// Ranked by due time.
     private var delayed = OffsetIndex()
     private var ready = OffsetIndex()
-    /// Ranked by the end of the lock.
+    /// Ranked by lock expiry.
     private var locks = OffsetIndex()
     private var dead = OffsetIndex()
     /// Ranked by key hash, and empty unless `isOrderedByKey`.
     ///
-    /// Only the first entry of a key can be ready. A held entry is listed as `~offset`, which is negative, so that it is
-    /// first also when an earlier record of its key is redelivered.
+    /// SG1: only the first entry of a key can be ready. An acquired entry is listed as `~offset`, which is negative, so
+    /// it stays first even when an earlier record of its key is redelivered.
     private var keys = OffsetIndex()
     private var records: [Offset: Record] = [:]
 
@@ -79,7 +79,7 @@ struct Backlog: Sendable {
 
     /// Adds or changes an entry.
     ///
-    /// - Parameter isStored: false if the change need not survive this coordinator.
+    /// - Parameter isStored: false if the change need not survive a failover.
     mutating func set(_ entry: QueueEntry, isStored: Bool = true) {
         replace(at: entry.offset, with: entry)
         if isStored { changedPages.insert(Self.page(of: entry.offset)) }
@@ -99,7 +99,7 @@ struct Backlog: Sendable {
         for entry in all where isReady(entry) { setReady(entry, true) }
     }
 
-    // MARK: What the indexes say
+    // MARK: Index queries
 
     var heldCount: Int { locks.count }
     var deadCount: Int { dead.count + deadLettersInFlight }
@@ -120,29 +120,29 @@ struct Backlog: Sendable {
 
     /// The first cached record that may be delivered.
     var firstReady: Offset? {
-        // A record whose key is unknown may have the key of any record behind it.
+        // A record with an unknown key may share it with any later record, so it blocks them.
         guard let first = ready.first, first.rank == Self.cached,
             first.offset < keys.firstOffset(rank: QueueEntry.unknownKey) ?? .max
         else { return nil }
         return Offset(first.offset)
     }
 
-    /// The first record that has to be read before it, or others, can be delivered.
+    /// The first record that must be fetched before it, or later ones, can be delivered.
     var firstMissing: Offset? {
         let unknown = keys.firstOffset(rank: QueueEntry.unknownKey).map { max($0, ~$0) }
         return [unknown, ready.firstOffset(rank: Self.uncached)].compactMap { $0 }.min()
             .map { Offset($0) }
     }
 
-    /// A dead record whose dead letter is not being written; one that is cached if there is any.
+    /// A dead record whose dead letter is not being written, preferring a cached one.
     var firstDead: QueueEntry? { dead.first.flatMap { self[Offset($0.offset)] } }
 
-    /// Whether another record waits for this held one.
+    /// Returns whether another record is blocked by this acquired one.
     func hasSuccessor(_ entry: QueueEntry) -> Bool {
         keyItem(of: entry).flatMap { keys.firstOffset(rank: $0.rank, from: 0) } != nil
     }
 
-    /// Ends the delay of at most `limit` records whose time has come.
+    /// Ends the delay of at most `limit` records that are due.
     mutating func endDelays(wallClock: Int64, limit: Int) {
         for _ in 0..<limit {
             guard let first = delayed.first, first.rank <= wallClock,
@@ -157,7 +157,7 @@ struct Backlog: Sendable {
 
     func record(at offset: Offset) -> Record? { records[offset] }
 
-    /// The same as `set`, and caches the entry's record.
+    /// Like `set`, and also caches the entry's record.
     mutating func set(_ entry: QueueEntry, caching record: Record, isStored: Bool) {
         var entry = entry
         entry.cachedBytes = Int32(clamping: record.size)
@@ -165,7 +165,7 @@ struct Backlog: Sendable {
         set(entry, isStored: isStored)
     }
 
-    /// Evicts records if more than `maxBytes` are cached; the ready ones only if they alone are too many.
+    /// Evicts records if more than `maxBytes` are cached, keeping ready ones unless they exceed half of that.
     mutating func evict(beyond maxBytes: Int) {
         guard cachedBytes > maxBytes else { return }
         let keepsReady = readyBytes <= maxBytes / 2
@@ -176,7 +176,7 @@ struct Backlog: Sendable {
         }
     }
 
-    // MARK: Keeping the indexes
+    // MARK: Index maintenance
 
     private mutating func replace(at offset: Offset, with new: QueueEntry?) {
         let old = self[offset]
@@ -256,7 +256,7 @@ struct Backlog: Sendable {
         readyBytes += isMember ? Int(entry.cachedBytes) : -Int(entry.cachedBytes)
     }
 
-    /// Changes `keys`, and passes readiness on if the key gets another first entry.
+    /// Updates `keys`, and moves readiness if the key's first entry changes.
     private mutating func setKey(_ item: Item, isMember: Bool) {
         let before = keys.firstOffset(rank: item.rank)
         keys.set(item, isMember: isMember)

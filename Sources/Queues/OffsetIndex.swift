@@ -11,7 +11,7 @@ struct OffsetIndex: Sendable {
         }
     }
 
-    /// In order, and none is empty.
+    /// Sorted and non-empty.
     private var chunks: [[Item]] = []
     private(set) var count = 0
 
@@ -26,7 +26,7 @@ struct OffsetIndex: Sendable {
         return item.rank == rank ? item.offset : nil
     }
 
-    /// The number of items with a rank up to and including `rank`; it visits each of their chunks.
+    /// Counts the items with a rank of at most `rank`, in time linear in the number of chunks.
     func count(throughRank rank: Int64) -> Int {
         guard let (chunk, index) = position(of: Item(rank: rank, offset: .max)) else {
             return count
@@ -70,7 +70,7 @@ struct OffsetIndex: Sendable {
         }
     }
 
-    /// Where the first item is that is not below `item`; `nil` if all are below it.
+    /// Returns the position of the first item not less than `item`, if any.
     private func position(of item: Item) -> (chunk: Int, index: Int)? {
         var (low, high) = (0, chunks.count - 1)
         guard high >= 0, !(chunks[high][chunks[high].count - 1] < item) else { return nil }

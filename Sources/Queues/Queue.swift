@@ -2,7 +2,7 @@ internal import Coordination
 package import Essentials
 internal import Records
 
-/// One share group: what it has done with each partition, and the workers that wait for records.
+/// A share group: its share-partitions and its parked acquire requests.
 package struct Queue: Sendable {
     struct Waiting: Sendable {
         var request: Acquisition
@@ -15,7 +15,7 @@ package struct Queue: Sendable {
         var kind: QueueRead.Kind
     }
 
-    /// What each step has to know of all partitions, also of those that it does not change.
+    /// Cached facts about a partition, so that steps need not visit unchanged partitions.
     private struct Summary: Sendable {
         var lockEnd: MonotonicTime
         var dueTime: Int64
@@ -34,35 +34,35 @@ package struct Queue: Sendable {
 
     let name: String
     package internal(set) var settings = QueueSettings()
-    /// In all partitions.
+    /// Summed over all partitions.
     private(set) var unfinishedCount = 0
     private var recordBytes = 0
     package private(set) var partitions: [TopicPartition: QueuePartition] = [:]
-    /// The longest waiting first.
+    /// Oldest first.
     var waiting: [Waiting] = []
-    /// The partitions of which something has to be written down.
+    /// The partitions with changes to persist.
     var changed: Set<TopicPartition> = []
     private var summaries: [TopicPartition: Summary] = [:]
-    /// The partitions that have changed since `settle`.
+    /// The partitions changed since the last `finishStep`.
     private var unsettled: Set<TopicPartition> = []
-    /// The partitions of which records were read since `settle`.
+    /// The partitions with reads completed since the last `finishStep`.
     private var justRead: Set<TopicPartition> = []
     private var reading: Set<Reading> = []
     private var readFailures: [Reading: RepeatedFailure] = [:]
-    /// When it is next checked whether retention has deleted the backlog of a full partition.
+    /// When to check next whether retention has deleted the backlog of a full partition.
     private var probeAt = MonotonicTime.zero
-    /// Where the workers want to begin who last asked for a partition that is new to the group.
+    /// The start position requested by the last consumer that asked for a partition new to the group.
     private var workersStartAtEnd = false
-    /// So that no partition is always looked into first.
+    /// Rotates the partition that is served first.
     private var turn = 0
-    /// When the records in memory are dropped, unless a worker asks before.
+    /// When cached records are dropped, unless a consumer polls first.
     private var idleAt = MonotonicTime.distantFuture
 
-    /// About the memory for a group, for one of its partitions, or for a pending read (X5).
+    /// The estimated memory of a group, a share-partition or a pending read (X5).
     static let unitBytes = 2_048
     private static let idleTime = Duration.seconds(60)
     private static let probeInterval = Duration.seconds(10)
-    /// A read that has not failed again for this long is no longer being tried.
+    /// A read that has not failed again for this long is considered abandoned.
     private static let failureLifetime = Duration.seconds(60)
 
     init(name: String) {
@@ -71,13 +71,13 @@ package struct Queue: Sendable {
 
     var footprint: Int { (1 + partitions.count + reading.count) * Self.unitBytes + recordBytes }
 
-    /// Those that hold records or wait for some.
+    /// The consumers that hold or wait for records.
     package var workers: [String] {
         let holding = partitions.values.flatMap { $0.backlog.held.compactMap(\.worker) }
         return Set(holding + waiting.map(\.request.worker)).sorted()
     }
 
-    /// Why the group does not make progress, in the order of the partitions.
+    /// Returns why the group is blocked, sorted by partition (SG5).
     func blockages(_ limits: QueueLimits, at time: Moment) -> [(TopicPartition, QueueBlockage)] {
         var reasons: [TopicPartition: String] = [:]
         for (read, failure) in readFailures
@@ -93,10 +93,10 @@ package struct Queue: Sendable {
         }
     }
 
-    /// How much of a partition is read at a time, so that all of them together keep some tens of megabytes at most.
+    /// Returns the read size per partition, chosen so that all partitions cache a few tens of megabytes at most.
     ///
-    /// Reads shrink as the owner's quota fills, so that caches make way and the group still makes progress. The
-    /// threshold is well above one principal's default part, so that one principal does not slow down the others.
+    /// Reads shrink as the owner's quota fills, so the group keeps making progress with smaller caches. The threshold
+    /// is well above the default per-principal limit, so one principal cannot slow down others.
     private func readBytes(_ limits: QueueLimits) -> Int {
         let usual = min(256 << 10, (8 << 20) / max(1, partitions.count))
         return max(1 << 10, limits.isOverQuota ? 0 : limits.fill >= 0.8 ? usual / 16 : usual)
@@ -104,7 +104,7 @@ package struct Queue: Sendable {
 
     // MARK: Changes
 
-    /// Begins a partition that is new to the group at this offset.
+    /// Initializes a share-partition at this offset, unless it exists.
     mutating func begin(_ id: TopicPartition, at next: Offset) {
         guard partitions[id] == nil else { return }
         add(QueuePartition(next: next, hasChanged: true), for: id)
@@ -115,10 +115,10 @@ package struct Queue: Sendable {
         change(id) { [settings] in $0.backlog.order(byKey: settings.isOrderedByKey) }
     }
 
-    /// Forgets a partition.
+    /// Removes a share-partition.
     ///
-    /// - Returns: the tombstones of its keys. The header's must be written first: a header without its pages would say
-    ///   that their records are done.
+    /// - Returns: its tombstones. SG4: write the header's first, since a header without its pages would mark their
+    ///   records as finished.
     mutating func remove(_ id: TopicPartition) -> (header: StoredRecord, pages: [StoredRecord]) {
         let key = QueueRecord.Key(group: name, id: id)
         let slots = partitions.removeValue(forKey: id)?.layout.usedSlots ?? []
@@ -139,7 +139,7 @@ package struct Queue: Sendable {
         return records
     }
 
-    /// - Returns: `nil` if the group has nothing to do with the partition.
+    /// - Returns: `nil` if the group has no such share-partition.
     @discardableResult
     mutating func change<Result>(
         _ id: TopicPartition, _ body: (inout QueuePartition) -> Result
@@ -165,7 +165,7 @@ package struct Queue: Sendable {
     ) {
         let key = Reading(partition: read.partition, kind: read.kind)
         reading.remove(key)
-        // A dead record may wait for this read, whatever its outcome, also while no worker asks.
+        // A dead record may be waiting for this read, whatever its outcome, even while no consumer polls.
         if read.kind == .again { unsettled.insert(read.partition) }
         let earlier = readFailures.removeValue(forKey: key)
         switch outcome {
@@ -176,7 +176,7 @@ package struct Queue: Sendable {
             readFailures[key] = RepeatedFailure(
                 reason, at: time.now, after: isRepeated ? earlier : nil)
         case .records(var records, var end):
-            // The read may have begun long before the quota filled.
+            // The read may have started long before the quota filled.
             if limits.isOverQuota, records.count > 1, read.maxBytes > readBytes(limits) {
                 (records, end) = ([records[0]], records[1].offset)
             }
@@ -190,11 +190,11 @@ package struct Queue: Sendable {
         }
     }
 
-    // MARK: The end of a step
+    // MARK: Finishing a step
 
-    /// Takes back what is overdue, hands out what can be, and asks for what has to be read.
+    /// Expires locks, serves parked requests and starts the reads that are needed.
     ///
-    /// - Returns: when it has to be called again, unless something happens before.
+    /// - Returns: the deadline for the next call.
     mutating func settle(at time: Moment, _ limits: QueueLimits, _ output: inout QueueOutput)
         -> MonotonicTime
     {
@@ -209,7 +209,7 @@ package struct Queue: Sendable {
         }
         for id in unsettled.sorted() { advance(id, to: time, limits, &output) }
         if !waiting.isEmpty { serveWorkers(at: time, limits, &output) }
-        // The search for a ready record goes on between the calls of workers that poll without waiting.
+        // Keep searching for a ready record between the requests of consumers that poll without waiting.
         if idleAt != .distantFuture {
             for id in justRead.sorted() where partitions[id] != nil { readOn(id, limits, &output) }
         }
@@ -218,7 +218,7 @@ package struct Queue: Sendable {
         for summary in summaries.values {
             next = min(next, summary.lockEnd)
             guard !waiting.isEmpty, summary.dueTime != .max else { continue }
-            // The wall clock may step, so it is looked at again within a second.
+            // The wall clock may jump, so recheck within a second.
             let wait = min(1_000, max(0, summary.dueTime - max(0, time.wallClock)))
             next = min(next, time.now + .milliseconds(wait))
         }
@@ -246,7 +246,7 @@ package struct Queue: Sendable {
         at time: Moment, _ limits: QueueLimits, _ output: inout QueueOutput
     ) {
         idleAt = time.now + Self.idleTime
-        // Most workers want the same partitions, which are then looked into once when they have nothing.
+        // Most consumers request the same partitions, so check an empty set of them only once.
         var wanted: [[TopicPartition]] = []
         var empty: [TopicPartition]?
         var still: [Waiting] = []

@@ -2,27 +2,28 @@ package import Coordination
 package import Essentials
 internal import Records
 
-/// The share groups of one partition of `__share_group_state` (KIP-932): who holds which record, and what is done.
+/// The state machine for the share groups of one `__share_group_state` partition (KIP-932).
 ///
-/// Kafka keeps that at each partition's leader, which has another broker store it. Here a group's coordinator has all of
-/// it, and reads the records like any consumer. So workers need no assignment, and a leader that dies costs no lock.
+/// Kafka keeps delivery state at each partition leader and persists it on another broker. Here the group's coordinator
+/// holds all of it and fetches records like a consumer, so members need no assignment and locks survive leader
+/// failures.
 ///
-/// A broker that begins to coordinate makes a new value, gives it all committed records by `replay`, and then `loaded`.
-/// Soon after any step it carries out what `settle` asks for, and writes `takeRecords`. The value runs ahead of the log: what
-/// it tells is true only when the records of all changes so far are committed.
+/// A new coordinator passes all committed records to `replay`, then calls `finishLoading`. Soon after any step, the
+/// shell executes the output of `finishStep` and writes `takeRecords`. The state runs ahead of the log: responses are
+/// valid only once all records so far are committed.
 package struct QueueCoordinator: Sendable {
     package private(set) var queues: [String: Queue] = [:]
     private var deadlines = Deadlines<String>()
     private var output = QueueOutput()
     private var unsettled: Set<String> = []
-    /// The groups of which something has to be written down, and what has to before that.
+    /// The groups with changes to persist; `records` is written before them.
     private var changed: Set<String> = []
     private var records: [[StoredRecord]] = []
     private var limits = QueueLimits()
     private var accounts: StateAccounts
-    /// Empty after `loaded`.
+    /// Empty after `finishLoading`.
     private var stored: [QueueRecord.Key: QueuePartition.Stored] = [:]
-    /// In all groups.
+    /// Summed over all groups.
     package private(set) var unfinishedCount = 0
 
     /// - Parameter quota: limits the groups with their partitions and cached records.
@@ -30,23 +31,23 @@ package struct QueueCoordinator: Sendable {
         accounts = StateAccounts(quota)
     }
 
-    /// Frees what is charged to the quota, before the value is thrown away.
+    /// Releases the quota charges; call it before discarding the value.
     package mutating func close() { accounts.close() }
 
-    /// Says what the next steps may do.
+    /// Sets the limits for the following steps.
     ///
     /// - Parameters:
-    ///   - pages: whether every broker can read pages. Once that was so, it stays so.
-    ///   - growth: whether the broker has room for more unfinished records.
+    ///   - pages: whether every broker can read pages; once true, it stays true.
+    ///   - growth: whether the broker is below its limit on unfinished records.
     package mutating func allow(pages: Bool, growth: Bool) {
         limits = QueueLimits(usesPages: limits.usesPages || pages, hasRoom: growth)
     }
 
     // MARK: The log
 
-    /// Takes a committed record into account, before `loaded`.
+    /// Applies a committed record, before `finishLoading`.
     ///
-    /// - Throws: if the record can't be read.
+    /// - Throws: if the record is malformed.
     package mutating func replay(_ record: StoredRecord) throws(Failure) {
         switch try QueueRecord(record) {
         case nil: break
@@ -59,18 +60,18 @@ package struct QueueCoordinator: Sendable {
             accounts.charge(Queue.unitBytes, for: group)
         case .header(let key, let header): stored[key, default: .init()].header = header
         case .page(let key, let slot, let entries):
-            // This broker's metadata may be older than those of the coordinator before it.
+            // This broker's metadata may be older than the previous coordinator's.
             limits.usesPages = true
             stored[key, default: .init()].pages[slot] = entries
         }
     }
 
-    /// All records are here: workers keep what they hold, for the time of a whole lock.
+    /// Builds the replayed groups; acquired records stay acquired for a full lock duration.
     package mutating func loaded(at time: Moment) {
         for key in stored.keys.sorted(by: { ($0.group, $0.id) < ($1.group, $1.id) }) {
             guard let state = stored.removeValue(forKey: key) else { continue }
             guard let header = state.header else {
-                // A coordinator failed while it removed the partition, or before it wrote the first header.
+                // A coordinator failed while removing the partition, or before writing its first header.
                 records += state.pages.keys.sorted().map { [key.page($0, nil)] }
                 continue
             }
@@ -83,12 +84,12 @@ package struct QueueCoordinator: Sendable {
         }
     }
 
-    /// Whether `takeRecords` has any.
+    /// Whether `takeRecords` would return records.
     package var hasChanged: Bool { !changed.isEmpty || !records.isEmpty }
 
-    /// What has to be written for all steps so far, in order; a page once, however often it has changed.
+    /// Returns the records to write for all steps so far, in order, with each changed page once.
     ///
-    /// - Returns: lists of records, each of which must stay in one batch.
+    /// Each inner list must be written in a single batch.
     package mutating func takeRecords() -> [[StoredRecord]] {
         for group in changed.sorted() {
             let new = queues[group]?.takeRecords(usesPages: limits.usesPages) ?? []
@@ -99,7 +100,7 @@ package struct QueueCoordinator: Sendable {
         return records
     }
 
-    /// Hands out what can be after all steps so far.
+    /// Serves parked requests and returns the output of all steps so far.
     package mutating func settle(at time: Moment) -> QueueOutput {
         var output = output
         self.output = QueueOutput()
@@ -119,9 +120,9 @@ package struct QueueCoordinator: Sendable {
         return output
     }
 
-    // MARK: Workers
+    // MARK: Consumers
 
-    /// The answer is among the output, now or later.
+    /// Parks an acquire request; its response appears in this or a later output.
     package mutating func acquire(
         _ request: Acquisition, in group: String, by caller: Principal? = nil, _ call: CallNumber,
         at time: Moment
@@ -138,7 +139,7 @@ package struct QueueCoordinator: Sendable {
         }
     }
 
-    /// The worker does not wait for the answer any more, which is an empty one.
+    /// Cancels a parked request, which gets an empty response.
     package mutating func cancel(_ call: CallNumber, in group: String) {
         guard let index = queues[group]?.waiting.firstIndex(where: { $0.call == call }) else {
             return
@@ -147,10 +148,10 @@ package struct QueueCoordinator: Sendable {
         output.answers.append((call, .success(Acquired(lockDuration: .zero))))
     }
 
-    /// Carries out a worker's verdicts.
+    /// Applies a consumer's acknowledgements.
     ///
-    /// - Parameter leaves: whether the worker leaves a partition: all that it holds there after that is released.
-    /// - Returns: for each verdict, why it did not count.
+    /// - Parameter leaves: whether the consumer leaves a partition, which releases its remaining records there.
+    /// - Returns: the error, if any, for each acknowledgement.
     package mutating func acknowledge(
         _ verdicts: [(partition: TopicPartition, offsets: Range<Offset>, verdict: Verdict)],
         by worker: String, leaves: ((TopicPartition) -> Bool)? = nil, in group: String,
@@ -178,8 +179,8 @@ package struct QueueCoordinator: Sendable {
                 ? nil
                 : Failure(
                     .invalidRecordState,
-                    "worker '\(worker)' does not hold the record at offset \(verdicts[index].offsets.lowerBound), or one"
-                        + " that was named with it: it was never acquired, is acknowledged already, or its lock has run out"
+                    "consumer '\(worker)' does not hold the record at offset \(verdicts[index].offsets.lowerBound), or another"
+                        + " in its range: it was never acquired, is already acknowledged, or its lock has expired"
                 )
         }
     }
@@ -187,13 +188,13 @@ package struct QueueCoordinator: Sendable {
     private static func check(worker: String) throws(Failure) {
         try checkMemberNames(worker)
         guard !worker.isEmpty else {
-            throw Failure(.invalidRequest, "say which worker: any name that no other has")
+            throw Failure(.invalidRequest, "the consumer's name is empty; use any unique name")
         }
     }
 
     // MARK: Operators
 
-    /// Changes a group's settings; one that does not exist is made by that.
+    /// Changes a group's settings, creating the group if needed.
     package mutating func configure(
         _ group: String, by caller: Principal? = nil, _ body: (inout QueueSettings) -> Void
     ) throws(Failure) -> QueueSettings {
@@ -209,14 +210,14 @@ package struct QueueCoordinator: Sendable {
         return settings
     }
 
-    /// Has records that are done delivered again; twice does no harm while they are unfinished.
+    /// Makes finished records available again; idempotent while they are unfinished.
     ///
-    /// - Throws: `THROTTLING_QUOTA_EXCEEDED`, to be tried again, if some can't be yet.
+    /// - Throws: `THROTTLING_QUOTA_EXCEEDED`, which is retriable, if some cannot be redelivered yet.
     package mutating func redeliver(
         _ offsets: [Offset], of id: TopicPartition, in group: String
     ) throws(Failure) {
         guard offsets.allSatisfy({ $0 >= 0 }) else {
-            throw Failure(.invalidRequest, "offsets begin with 0")
+            throw Failure(.invalidRequest, "offsets must not be negative")
         }
         _ = try queue(group)
         let isDone = change(group) { [limits = limits(of: group)] queue in
@@ -227,7 +228,7 @@ package struct QueueCoordinator: Sendable {
             throw Failure(
                 .throttlingQuotaExceeded,
                 "group '\(group)' has too many unfinished records in this partition, or is still writing a dead"
-                    + " letter; try again when its workers have done some")
+                    + " letter; retry when its consumers have processed some")
         }
     }
 
@@ -236,7 +237,7 @@ package struct QueueCoordinator: Sendable {
         guard queue.workers.isEmpty else {
             throw Failure(
                 .nonEmptyGroup,
-                "group '\(group)' has \(queue.workers.count) workers; stop them first")
+                "group '\(group)' has \(queue.workers.count) consumers; stop them first")
         }
         unfinishedCount -= queue.unfinishedCount
         let removed = queue.partitions.keys.sorted().map { queue.remove($0) }
@@ -255,16 +256,17 @@ package struct QueueCoordinator: Sendable {
         return queue
     }
 
-    /// Why a group does not make progress, in the order of its partitions.
+    /// Returns why a group is blocked, sorted by partition.
     package func blockages(of group: String, at time: Moment) -> [(TopicPartition, QueueBlockage)] {
         queues[group]?.blockages(limits(of: group), at: time) ?? []
     }
 
     /// Creates a group unless it exists.
     ///
-    /// A request is not refused if the group has one of its partitions. The others are added while there is room.
+    /// X5: a request is never rejected if the group has one of its partitions. The others are added as the quota
+    /// allows.
     ///
-    /// - Throws: `GROUP_MAX_SIZE_REACHED` if the group or the partitions do not fit the limit.
+    /// - Throws: `GROUP_MAX_SIZE_REACHED` if the group or the partitions exceed the quota.
     private mutating func make(
         _ group: String, reading partitions: [TopicPartition], by caller: Principal?
     ) throws(Failure) {
@@ -279,7 +281,7 @@ package struct QueueCoordinator: Sendable {
         store(queues[group]?.settings ?? QueueSettings(), of: group)
     }
 
-    /// Writes a group's settings, whose record also has its owner.
+    /// Writes a group's settings record, which also stores its owner.
     private mutating func store(_ settings: QueueSettings, of group: String) {
         let record = QueueRecord.stored(settings, of: group)
         records.append([record.owned(by: accounts.owner(of: group))])
@@ -291,7 +293,7 @@ package struct QueueCoordinator: Sendable {
         return limits
     }
 
-    // MARK: What the shell tells
+    // MARK: Events from the shell
 
     package mutating func take(_ outcome: QueueRead.Outcome, of read: QueueRead, at time: Moment) {
         change(read.group) { [limits = limits(of: read.group)] in
@@ -299,7 +301,7 @@ package struct QueueCoordinator: Sendable {
         }
     }
 
-    /// Records why a dead letter was not written; `buried` follows when it is to be tried again.
+    /// Records why a dead letter was not written; `completeDeadLetter` follows when it is time to retry.
     package mutating func failedToWrite(_ letter: DeadLetter, reason: String, at time: Moment) {
         change(letter.group) { queue in
             queue.change(letter.partition) {
@@ -309,7 +311,7 @@ package struct QueueCoordinator: Sendable {
         }
     }
 
-    /// - Parameter isWritten: if not, the letter is among the output again, for the topic that the settings name by then.
+    /// - Parameter isWritten: if false, the letter is emitted again, for the dead-letter topic configured by then.
     package mutating func buried(_ letter: DeadLetter, isWritten: Bool) {
         change(letter.group) { queue in
             queue.change(letter.partition) {
@@ -318,9 +320,9 @@ package struct QueueCoordinator: Sendable {
         }
     }
 
-    /// The groups of a topic that has got these partitions take all their records, wherever they began in the others.
+    /// Starts a topic's new partitions at offset 0 in every group that consumes the topic.
     ///
-    /// A group could skip records otherwise, so this may overdraw the limit.
+    /// A group could otherwise skip records, so this may overdraw the quota.
     package mutating func begin(_ new: [TopicPartition]) {
         for group in queues.keys.sorted()
         where queues[group]?.partitions.keys.contains(where: { $0.topic == new.first?.topic })
@@ -338,7 +340,7 @@ package struct QueueCoordinator: Sendable {
         }
     }
 
-    /// Forgets what groups have done with topics that were deleted.
+    /// Removes the share-partitions of deleted topics.
     package mutating func forgetTopics(where isDeleted: (TopicID) -> Bool) {
         for group in queues.keys.sorted() {
             let gone = queues[group]?.partitions.keys.filter { isDeleted($0.topic) } ?? []
@@ -351,7 +353,7 @@ package struct QueueCoordinator: Sendable {
         }
     }
 
-    /// When `tick` is due; `nil` while nothing runs out.
+    /// When `tick` is due; `nil` without deadlines.
     package var nextDeadline: MonotonicTime? { deadlines.next }
 
     package mutating func tick(at time: Moment) {

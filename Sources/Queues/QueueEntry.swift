@@ -2,24 +2,24 @@ internal import Essentials
 internal import NIOCore
 package import Records
 
-/// A record that a share group has read, and has not finished.
+/// The delivery state of a record that a share group has read and not finished.
 struct QueueEntry: Equatable, Sendable {
     /// The payloads are boxed because most entries of a large backlog have none.
     enum State: Equatable, Sendable {
         case available
-        /// `since` is in milliseconds since 1970. `until`, the end of the lock, is not stored.
+        /// `since` is in milliseconds since 1970. `until`, the lock expiry, is not stored.
         indirect case held(by: String, since: Int64, until: MonotonicTime)
-        /// `isBeingWritten`, to the dead-letter topic, is not stored.
+        /// `isBeingWritten` refers to the dead-letter topic, and is not stored.
         indirect case dead(reason: String, isBeingWritten: Bool)
     }
 
-    /// The `keyHash` of a record that has to be read to learn its key.
+    /// The `keyHash` of a record whose key is unknown until it is fetched.
     static let unknownKey: Int64 = 0
     static let noKey: Int64 = 1
 
     var offset: Offset
     var state = State.available
-    /// It is not delivered before this time, in milliseconds since 1970; 0 once that time has come.
+    /// The earliest delivery time, in milliseconds since 1970; 0 once it has passed.
     var dueAt: Int64 = 0
     var keyHash = unknownKey
     var deliveries: Int32 = 0
@@ -31,7 +31,7 @@ struct QueueEntry: Equatable, Sendable {
 }
 
 extension Record {
-    /// Roughly the bytes of memory that the record takes.
+    /// The estimated memory of the record, in bytes.
     package var size: Int {
         headers.reduce(64 + (key?.readableBytes ?? 0) + (value?.readableBytes ?? 0)) {
             $0 + 32 + $1.name.utf8.count + ($1.value?.readableBytes ?? 0)

@@ -1,20 +1,20 @@
 internal import Coordination
 package import Essentials
 
-/// Why a share group does not make progress in a partition.
+/// The reason why a share group is blocked in a partition (SG5).
 package enum QueueBlockage: Equatable, Sendable {
-    /// New records are not read, because the broker tracks as many unfinished records as it may.
+    /// New records are not read, because the broker has reached its limit on unfinished records.
     case backlogLimit(unfinished: Int)
     /// New records are not read, because the metadata level does not allow a larger backlog.
     case metadataLevel(unfinished: Int)
-    /// Workers hold as many records as they may, and finish none.
+    /// Consumers hold the maximum number of locks and acknowledge nothing.
     case lockLimit
-    /// A worker has renewed its lock for over an hour, while other records of the key wait.
+    /// A consumer has renewed its lock for over an hour while other records of the key wait.
     case heldKey(offset: Offset, worker: String)
     case readFailure(String)
     case deadLetterFailure(String)
 
-    /// A condition that is ordinary for a moment is a blockage after this time.
+    /// How long a normally transient condition must last to count as a blockage.
     static let threshold = Duration.seconds(10)
 }
 
@@ -30,7 +30,7 @@ struct RepeatedFailure: Sendable {
 }
 
 extension QueuePartition {
-    /// Records that follow each other and that a worker got together.
+    /// Consecutive records that one consumer acquired together.
     package struct Held: Equatable, Sendable {
         package var offset: Offset
         package var count: Int
@@ -40,13 +40,13 @@ extension QueuePartition {
         package var deliveries: Int32
     }
 
-    /// All below is done.
+    /// The share-partition start offset: all records below it are finished.
     package var start: Offset { backlog.firstOffset ?? next }
     package var unfinishedCount: Int { backlog.count }
-    /// How many records wait for an earlier one with their key.
+    /// The number of records blocked by an earlier record with the same key.
     package var behindKeyCount: Int { backlog.behindKeyCount }
 
-    /// How many records are known to wait for their time.
+    /// Returns the number of records known to be delayed.
     package func delayedCount(wallClock: Int64) -> Int {
         backlog.delayedCount(wallClock: wallClock)
     }
@@ -75,7 +75,7 @@ extension QueuePartition {
         if backlog.heldCount >= Self.maxHeld {
             if isStalled { found.append(.lockLimit) }
         } else if isFull(limits), backlog.readyCount == 0 {
-            // A partition that is full of records that workers can take, or are working on, drains by itself.
+            // A backlog of ready or acquired records drains without intervention, so count only the others.
             let waiting =
                 delayedCount(wallClock: time.wallClock) + behindKeyCount + backlog.deadCount
             if waiting >= Self.guaranteedBacklog

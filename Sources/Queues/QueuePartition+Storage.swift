@@ -3,24 +3,23 @@ internal import Essentials
 internal import Protocol
 internal import SwiftProtobuf
 
-/// A partition is stored as a header and, from metadata level 7 on, as pages of its backlog. Below that level the header
-/// has the whole backlog *inline*.
+/// A partition is stored as a header and, from metadata level 7 on, as backlog pages.
 ///
-/// A step writes only the pages that it has changed, and then the header. Any prefix of those records is a valid state
-/// (SG4), so they need not share a batch: workers are told nothing before all are committed, and entries at or above the
-/// stored `next` are ignored by `init(restoring:)`.
+/// Below that level the header holds the whole backlog *inline*. A step writes only the changed pages (SG2), then the
+/// header. SG4: any prefix of those records is a valid state, so they need not share a batch. Consumers get no response
+/// until all are committed, and `init(restoring:)` ignores entries at or above the stored `next`.
 extension QueuePartition {
     /// Which keys of `__share_group_state` the partition uses.
     struct Layout: Sendable {
         /// The slot of each stored page.
         ///
-        /// The key has the slot and not the page number, so that the number of keys, and of tombstones, is bounded by the
-        /// largest backlog and does not grow with the records that pass through.
+        /// SG2: keys contain the slot and not the page number, so the number of keys and tombstones is bounded by the
+        /// largest backlog instead of growing with throughput.
         fileprivate var slots: [Int64: UInt32] = [:]
-        /// Slots that have a value which is no longer needed.
+        /// Slots whose stored value is no longer needed.
         fileprivate var staleSlots: [UInt32] = []
         fileprivate var freeSlots: [UInt32] = []
-        /// The slots that were found at loading, which `nextSlot` passes over.
+        /// The slots found during loading, which `nextSlot` skips.
         fileprivate var loadedSlots: Set<UInt32> = []
         fileprivate var nextSlot: UInt32 = 0
         /// The stored header; `nil` if there is none, or if the pages may lack some of the backlog.
@@ -41,14 +40,14 @@ extension QueuePartition {
         }
     }
 
-    /// The newest record of each of a partition's keys, while the coordinator loads.
+    /// The latest value of each of a partition's keys, during loading.
     struct Stored: Sendable {
         var header: QueueRecord.Header?
         /// By slot; none is empty.
         var pages: [UInt32: [QueueEntry]] = [:]
     }
 
-    /// Workers keep what they hold, for the time of a whole lock.
+    /// Restores a partition; acquired records stay acquired for a full lock duration.
     init(
         restoring header: QueueRecord.Header, pages: [UInt32: [QueueEntry]],
         _ settings: QueueSettings, at time: Moment
@@ -58,12 +57,12 @@ extension QueuePartition {
         backlog.order(byKey: settings.isOrderedByKey)
         layout.loadedSlots = Set(pages.keys)
         if header.inline.isEmpty { layout.header = wireHeader }
-        // Both exist if a coordinator failed while it converted the state to pages, which are then the newer.
+        // Both exist if a coordinator failed while converting to pages; the pages are then newer.
         for entry in header.inline { restore(entry, settings, at: time) }
         let ordered = pages.map { (page: Backlog.page(of: $1[0].offset), slot: $0, entries: $1) }
             .sorted { ($0.page, $0.slot) < ($1.page, $1.slot) }
         for (page, slot, entries) in ordered {
-            // Two slots have the same page only if a record between them was unreadable; both count then.
+            // Two slots hold the same page only if a record between them was unreadable; merge them.
             if let other = layout.slots.updateValue(slot, forKey: page) {
                 layout.staleSlots.append(other)
                 backlog.changedPages.insert(page)
@@ -89,7 +88,7 @@ extension QueuePartition {
         .with { ($0.nextOffset, $0.givenUp, $0.missed) = (next.rawValue, givenUp, missed) }
     }
 
-    /// The records that bring what is stored up to date, in the order in which they must be written.
+    /// Returns the records that bring the stored state up to date, in write order.
     mutating func takeRecords(_ key: QueueRecord.Key, usesPages: Bool) -> [StoredRecord] {
         var header = wireHeader
         var changed = backlog.changedPages
@@ -120,13 +119,13 @@ extension QueuePartition {
         return records
     }
 
-    /// Combines entries that follow each other and of which the same is stored.
+    /// Run-length encodes consecutive entries with the same stored state.
     private func runs(of entries: [QueueEntry], isInline: Bool) -> [WireUnfinishedRun] {
         var runs: [WireUnfinishedRun] = []
         var successor: QueueEntry?
         for var entry in entries {
             entry.cachedBytes = 0
-            // What a record itself says would split the inline runs, which every step writes.
+            // Omit what can be read from the record itself: it would split the inline runs, which every step rewrites.
             if isInline, entry.deliveries == 0 { entry.dueAt = 0 }
             if isInline || !backlog.isOrderedByKey { entry.keyHash = QueueEntry.unknownKey }
             if entry == successor {

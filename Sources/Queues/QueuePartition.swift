@@ -2,43 +2,46 @@ internal import Coordination
 package import Essentials
 internal import Records
 
-/// What a share group has done with one partition.
+/// A share-partition: the delivery state of one share group in one partition (KIP-932).
 ///
-/// Below `next` everything is done but the `backlog`. A record is *available* → *held* by a worker → done, when it is
-/// accepted; or *available* again, when it is released or its lock runs out; or *dead*, when it is rejected or has been
-/// delivered too often → done, once it is in the dead-letter topic.
+/// Every record below `next` is finished unless it is in `backlog`. An *available* record becomes *acquired* by a
+/// consumer, and from there:
+///
+/// - finished, when it is accepted;
+/// - *available* again, when it is released or its lock expires;
+/// - *dead*, when it is rejected or reaches the delivery limit, and finished once it is in the dead-letter topic.
 package struct QueuePartition: Sendable {
-    /// Nothing from here on has been looked at.
+    /// The first offset that has not been read.
     package internal(set) var next: Offset
-    /// How many records were rejected or delivered too often.
+    /// The number of records that were rejected or reached the delivery limit.
     package internal(set) var givenUp: Int64 = 0
-    /// How many offsets were deleted from the topic before they were done.
+    /// The number of offsets deleted from the topic before they were finished.
     package internal(set) var missed: Int64 = 0
     var backlog = Backlog()
     var layout = Layout()
-    /// Something has changed that has to be written down.
+    /// Whether there are changes to persist.
     var hasChanged = false
     var lastDelivery = MonotonicTime.zero
     var deadLetterFailure: RepeatedFailure?
 
-    /// The most records that workers hold at a time.
+    /// The maximum number of acquired records.
     package static let maxHeld = 10_000
-    /// With this many unfinished records, a partition is read further only if `QueueLimits.mayGrow`.
+    /// With this many unfinished records, reading continues only if `ShareGroupLimits.mayGrow`.
     package static let guaranteedBacklog = 9_000
-    /// The most entries that reads add to a partition without pages.
+    /// The maximum number of entries that reads add to a partition without pages.
     ///
-    /// Redelivery may double them, and releases before metadata level 7 load no more than that.
+    /// Redelivery may double it, which is the most that releases below metadata level 7 load.
     static let maxInlineEntries = 10_000
-    /// With this many unfinished records, a partition is not read further while its group's owner is over its quota.
+    /// With this many unfinished records, reading stops while the group's owner is over quota.
     private static let backlogOverQuota = 100
-    /// The most dead letters that are being written at a time.
+    /// The maximum number of dead letters in flight.
     private static let maxDeadLetters = 1_000
     /// A delayed record is cached if it is due within this many milliseconds.
     private static let cacheHorizon: Int64 = 10_000
 
-    // MARK: What is read
+    // MARK: Reads
 
-    /// Takes all records that `read` has found up to `end`, exclusive.
+    /// Adds the records that `read` returned, which cover the offsets up to `end`, exclusive.
     mutating func take(
         _ records: [Record], of read: QueueRead, to end: Offset, _ limits: QueueLimits,
         at time: Moment
@@ -50,7 +53,7 @@ package struct QueuePartition: Sendable {
             if let record = rest.first, record.offset == entry.offset {
                 take(record, for: entry, isNew: false, at: time)
             } else {
-                // Compaction has removed it.
+                // Removed by compaction.
                 forget(entry)
             }
         }
@@ -62,7 +65,7 @@ package struct QueuePartition: Sendable {
             }
             next = new.dropFirst(room).first?.offset ?? end
         }
-        // What was read can be read again, so a little of it waits for the next write. More would make that write large.
+        // Records can be reread, so a few pages may wait for the next write. More would make that write large.
         if limits.usesPages, backlog.changedPages.count > 2 { hasChanged = true }
     }
 
@@ -87,7 +90,7 @@ package struct QueuePartition: Sendable {
         }
     }
 
-    /// A read at `offset` has found that the partition has only the offsets from `start` up to `end`.
+    /// Adjusts to the log bounds `start..<end`, as reported by a read at `offset`.
     mutating func fit(into start: Offset, _ end: Offset, readAt offset: Offset) {
         for entry in backlog.entries(to: start) where forget(entry) { missed &+= 1 }
         if start > next {
@@ -96,13 +99,13 @@ package struct QueuePartition: Sendable {
         }
         // Only a read beyond the end proves a loss: records above `end` may have been written and read since.
         if offset > end {
-            // An unclean election has cost records, whose offsets others will have.
+            // An unclean election lost records, and their offsets will be reused.
             for entry in backlog.entries(from: end) { backlog.remove(entry.offset) }
             (next, hasChanged) = (min(next, end), true)
         }
     }
 
-    /// Forgets a record that is not in the topic any more, unless a worker has it.
+    /// Drops a record that is no longer in the log, unless it is acquired.
     @discardableResult
     private mutating func forget(_ entry: QueueEntry) -> Bool {
         guard entry.worker == nil else {
@@ -122,31 +125,29 @@ package struct QueuePartition: Sendable {
             || backlog.count >= Self.backlogOverQuota && limits.isOverQuota
     }
 
-    /// About the memory for the cache, and for the part of the backlog that `QueueLimits.hasRoom` does not limit.
+    /// The estimated memory of the cache and of the guaranteed backlog.
     var recordBytes: Int { backlog.cachedBytes + 100 * min(backlog.count, Self.guaranteedBacklog) }
 
-    /// Where to read unfinished records again and where to read new ones, so that about `maxBytes` are ready.
+    /// Returns the offsets at which to refetch unfinished records and to read new ones, to keep `maxBytes` ready.
     func wantedReads(_ limits: QueueLimits, maxBytes: Int) -> (again: Offset?, ahead: Offset?) {
         let wantsMore = backlog.readyBytes < maxBytes
         let missing = backlog.firstMissing.flatMap {
             wantsMore || $0 < backlog.firstReady ?? .max ? $0 : nil
         }
-        // A topic with few keys never has many records ready. It is searched further only for workers that get
-        // nothing, or else a group that catches up would fill the broker's memory for no gain.
+        // A topic with few keys never has many ready records. Read ahead only when none is ready (SG3), or a group that
+        // is catching up would fill the broker's memory for no gain.
         let isSaturated = backlog.behindKeyCount >= Self.guaranteedBacklog && backlog.readyCount > 0
         return (missing, wantsMore && !isSaturated && !isFull(limits) ? next : nil)
     }
 
-    // MARK: Workers
+    // MARK: Consumers
 
-    /// The record that `hand` would give out.
+    /// The next record to deliver.
     var nextRecord: Record? {
         backlog.heldCount < Self.maxHeld ? backlog.firstReady.flatMap(backlog.record) : nil
     }
 
-    /// Locks `nextRecord`, which is at this offset, for a worker.
-    ///
-    /// - Returns: the delivery count.
+    /// Locks `nextRecord`, which is at this offset, for a consumer, and returns the delivery count.
     mutating func hand(
         _ offset: Offset, to worker: String, _ settings: QueueSettings, at time: Moment
     ) -> Int32 {
@@ -160,9 +161,9 @@ package struct QueuePartition: Sendable {
         return entry.deliveries
     }
 
-    /// Carries out a verdict on all of these records, or on none.
+    /// Acknowledges all of these records or none.
     ///
-    /// - Returns: false if the worker does not hold each of them.
+    /// - Returns: false unless the consumer holds an unexpired lock on each (SG1).
     mutating func apply(
         _ verdict: Verdict, to offsets: Range<Offset>, by worker: String,
         _ settings: QueueSettings, at time: Moment
@@ -193,19 +194,19 @@ package struct QueuePartition: Sendable {
         return true
     }
 
-    /// Takes back all records of a worker that leaves.
+    /// Releases all records of a leaving consumer.
     mutating func releaseAll(of worker: String, _ settings: QueueSettings, at time: Moment) {
         for entry in backlog.held where entry.worker == worker {
-            release(entry, after: nil, "its worker left", settings, at: time)
+            release(entry, after: nil, "its consumer left", settings, at: time)
         }
     }
 
-    /// Takes back the records whose locks have run out, and ends delays.
+    /// Releases records with expired locks, and ends delays that are due.
     mutating func advance(to time: Moment, _ settings: QueueSettings) {
         while let lock = backlog.firstLock, lock.end <= time.now, let entry = backlog[lock.offset] {
-            release(entry, after: nil, "its lock ran out", settings, at: time)
+            release(entry, after: nil, "its lock expired", settings, at: time)
         }
-        // A million records may be due in the same millisecond; the next steps take the rest.
+        // A million records may be due in the same millisecond; later steps handle the rest.
         backlog.endDelays(wallClock: time.wallClock, limit: 2 * Acquisition.limits.records)
     }
 
@@ -233,14 +234,14 @@ package struct QueuePartition: Sendable {
         hasChanged = true
     }
 
-    /// Has a record that is done delivered again.
+    /// Makes a finished record available again.
     ///
-    /// - Returns: false if that can't be yet: there is no room, or it is still on its way to the dead-letter topic.
+    /// - Returns: false if the backlog is full or the record is still being dead-lettered.
     mutating func redeliver(_ offset: Offset, _ limits: QueueLimits) -> Bool {
         // A record that has not been read yet is going to be delivered anyway.
         guard offset < next else { return true }
         if let entry = backlog[offset] { return entry.isAvailable || entry.worker != nil }
-        // More than are read ahead, so that there is room for these behind a long backlog.
+        // Allow more than the read-ahead limit, so that redelivery works behind a long backlog.
         guard limits.mayGrow || backlog.count < 2 * Self.maxInlineEntries, !limits.isOverQuota
         else { return false }
         backlog.set(QueueEntry(offset: offset))
@@ -273,7 +274,7 @@ package struct QueuePartition: Sendable {
     }
 
     mutating func endDeadLetter(at offset: Offset, isWritten: Bool) {
-        // The group may have been deleted, and created again.
+        // Expected race: the group may have been deleted and recreated.
         guard var entry = backlog[offset], case .dead(let reason, true) = entry.state else {
             return
         }

@@ -3,7 +3,7 @@ internal import Essentials
 internal import Protocol
 internal import SwiftProtobuf
 
-/// One record of `__share_group_state`; `nil` removes what its key names.
+/// A record of `__share_group_state`; a `nil` value is a tombstone.
 enum QueueRecord {
     /// A partition of a share group.
     struct Key: Hashable, Sendable {
@@ -167,6 +167,6 @@ extension WireUnfinishedRun {
 
 extension Failure {
     fileprivate static var senseless: Failure {
-        Failure(.corruptMessage, "a share group's record makes no sense")
+        Failure(.corruptMessage, "a share group record is malformed")
     }
 }

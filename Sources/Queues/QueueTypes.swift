@@ -2,21 +2,21 @@ package import Coordination
 package import Essentials
 package import Records
 
-/// How a share group hands out records.
+/// The configuration of a share group.
 package struct QueueSettings: Equatable, Sendable {
-    /// Where it begins in a partition that is new to it; `nil` leaves that to the first worker.
+    /// Where the group starts in a new partition; `nil` lets the first consumer decide.
     package var startsAtEnd: Bool?
-    /// For how long a record is a worker's.
+    /// The duration of an acquisition lock.
     package var lockDuration = Duration.seconds(30)
     package var maxDeliveries: Int32 = 5
-    /// Gets a copy of each record that is given up; empty for none.
+    /// Receives a copy of each discarded record; empty for none.
     package var deadLetterTopic = ""
-    /// Of the records with the same key in a partition, one at a time is handed out, in their order.
+    /// Whether records with the same key in a partition are delivered one at a time, in offset order.
     package var isOrderedByKey = false
-    /// How long a released record waits after its first delivery; twice as long after each further one.
+    /// The redelivery delay after the first delivery, doubled after each further one.
     package var backoff = Duration.zero
 
-    /// The longest lock, and the longest back-off.
+    /// The maximum lock duration and backoff.
     static let longest = Duration.seconds(3_600)
 
     package init() {}
@@ -24,13 +24,13 @@ package struct QueueSettings: Equatable, Sendable {
     /// - Throws: `INVALID_CONFIG`.
     func validate() throws(Failure) {
         guard (.milliseconds(100)...Self.longest).contains(lockDuration) else {
-            throw Failure(.invalidConfig, "a lock lasts from 100 ms to an hour")
+            throw Failure(.invalidConfig, "the lock duration must be between 100 ms and 1 hour")
         }
         guard maxDeliveries >= 1 else {
-            throw Failure(.invalidConfig, "a record is delivered at least once")
+            throw Failure(.invalidConfig, "the delivery limit must be at least 1")
         }
         guard (.zero...Self.longest).contains(backoff) else {
-            throw Failure(.invalidConfig, "a back-off lasts from 0 ms to an hour")
+            throw Failure(.invalidConfig, "the backoff must be between 0 ms and 1 hour")
         }
     }
 
@@ -39,13 +39,13 @@ package struct QueueSettings: Equatable, Sendable {
     }
 }
 
-/// What the cluster and the broker allow the backlogs of share groups.
+/// The cluster's and the broker's limits on share group backlogs.
 struct QueueLimits: Sendable {
     /// Every broker can read pages.
     var usesPages = false
-    /// The broker tracks fewer unfinished records than its limit.
+    /// The broker is below its limit on unfinished records.
     var hasRoom = true
-    /// How much of the limit on share groups the group's owner uses; 1 is all of it (X5).
+    /// The fraction of the share group quota that the group's owner uses (X5).
     var fill = 0.0
 
     var isOverQuota: Bool { fill >= 1 }
@@ -54,16 +54,16 @@ struct QueueLimits: Sendable {
     var mayGrow: Bool { usesPages && hasRoom }
 }
 
-/// A worker asks for records.
+/// A consumer's request for records.
 package struct Acquisition: Sendable {
     package var worker: String
     package var partitions: [TopicPartition]
     package var maxRecords = 1
     package var maxWait = Duration.zero
-    /// Counts where the group's settings say nothing.
+    /// Applies only if the group's settings do not specify a start position.
     package var startsAtEnd = false
 
-    /// The most records, and bytes, of one answer; its first record may be larger.
+    /// The maximum records and bytes per response; the first record may exceed the byte limit.
     static let limits = (records: 1_000, bytes: 1 << 20)
 
     package init(worker: String, partitions: [TopicPartition]) {
@@ -72,12 +72,12 @@ package struct Acquisition: Sendable {
     }
 }
 
-/// What a worker gets.
+/// The records acquired by a request.
 package struct Acquired: Sendable {
     package struct Delivery: Sendable {
         package var partition: TopicPartition
         package var record: Record
-        /// 1 the first time.
+        /// The delivery count, starting at 1.
         package var count: Int32
     }
 
@@ -85,32 +85,32 @@ package struct Acquired: Sendable {
     package var lockDuration: Duration
 }
 
-/// What a worker says of records that it holds.
+/// How a consumer acknowledges acquired records (KIP-932).
 package enum Verdict: Equatable, Sendable {
     case accept
-    /// `after`: in place of the group's back-off.
+    /// `after` overrides the group's backoff.
     case release(after: Duration? = nil, reason: String = "")
     case reject(reason: String)
     case renew
 }
 
-/// Something that has to be read from a partition.
+/// A read that the shell must perform for a share group.
 package struct QueueRead: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
-        /// Where the partition begins and ends.
+        /// The partition's start and end offsets.
         case bounds
-        /// Records that the group has not seen yet; it waits for them.
+        /// Records that the group has not seen yet; the read waits for them.
         case ahead
-        /// Records that are unfinished, and not in memory.
+        /// Unfinished records that are not cached.
         case again
     }
 
     package enum Outcome: Sendable {
-        /// All records that there are from the offset that was asked for up to `end`, exclusive.
+        /// All records from the requested offset up to `end`, exclusive.
         case records([Record], end: Offset)
-        /// Also where the offset that was asked for lies outside of them.
+        /// Also returned if the requested offset is out of range.
         case bounds(start: Offset, end: Offset)
-        /// Its time is up.
+        /// The read timed out.
         case nothing
         case failed(reason: String)
     }
@@ -119,11 +119,11 @@ package struct QueueRead: Hashable, Sendable {
     package var partition: TopicPartition
     package var kind: Kind
     package var offset: Offset
-    /// About so many bytes of records are wanted.
+    /// A soft limit on the size of the records.
     package var maxBytes: Int
 }
 
-/// A record that is given up, on its way to the group's dead-letter topic.
+/// A discarded record to be written to the group's dead-letter topic.
 package struct DeadLetter: Sendable {
     package var group: String
     package var partition: TopicPartition
@@ -133,12 +133,12 @@ package struct DeadLetter: Sendable {
     package var topic: String
 }
 
-/// What steps have asked for.
+/// The effects of one or more steps.
 package struct QueueOutput: Sendable {
-    /// To be given when all that has changed so far is committed.
+    /// To be sent once all changes so far are committed.
     package var answers: [(call: CallNumber, result: Result<Acquired, Failure>)] = []
-    /// To be written then, too; the coordinator is told how that went by `buried`.
+    /// To be written under the same condition; report each result with `completeDeadLetter`.
     package var deadLetters: [DeadLetter] = []
-    /// To be begun at once; the coordinator is told the outcome of each by `take`.
+    /// To be started immediately; report each outcome with `completeRead`.
     package var reads: [QueueRead] = []
 }

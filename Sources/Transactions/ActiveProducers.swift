@@ -1,18 +1,18 @@
 package import Coordination
 package import Essentials
 
-/// The producer ids that have lately written to one partition at its leader, and who is charged for each (X5, KIP-936).
+/// The producer ids that recently wrote to a partition's leader, and the principal charged for each (X5, KIP-936).
 ///
-/// A producer id costs memory from its first batch in a partition on, whether a broker gave it out or a client invented it.
-/// While it is active, its state is needed to recognize retries, so principals are limited in those. The state of idle ones
-/// can be evicted instead. Nothing here is stored: a new leader charges each producer with its next batch.
+/// A producer id costs memory from its first batch, whether a broker allocated it or a client invented it. Active
+/// producers need their state for deduplication, so they are limited per principal; idle ones can be evicted instead.
+/// Nothing is persisted: a new leader charges each producer on its next batch.
 package struct ActiveProducers: Sendable {
     private struct Entry: Sendable {
         let owner: Principal
         var lastWrite: MonotonicTime
     }
 
-    /// About the memory for one producer in one partition.
+    /// The estimated memory of one producer in one partition.
     package static let footprint = 384
     /// Longer than clients retry a batch by default.
     package static let idleTime = Duration.seconds(300)
@@ -27,11 +27,11 @@ package struct ActiveProducers: Sendable {
     package var isEmpty: Bool { entries.isEmpty }
     package func contains(_ id: Int64) -> Bool { entries[id] != nil }
 
-    /// Refuses so many producers that the partition does not know, if they do not fit.
+    /// Rejects `count` new producers if they exceed the quota.
     ///
-    /// - Parameter areTransactional: a marker clears a producer's batches, so after a failover established transactional
-    ///   producers look new. They may overdraw the limit, which leaves room for all those of a failed broker.
-    /// - Throws: `NOT_ENOUGH_REPLICAS`, which every client retries in the order of its batches. librdkafka does not retry
+    /// - Parameter areTransactional: allows overdrawing the quota by enough for a failed broker's producers. A marker
+    ///   clears a producer's batches, so established transactional producers look new after a failover.
+    /// - Throws: `NOT_ENOUGH_REPLICAS`, which every client retries in batch order. librdkafka does not retry
     ///   `THROTTLING_QUOTA_EXCEEDED`.
     package func check(new count: Int, areTransactional: Bool = false, of principal: Principal)
         throws(Failure)
@@ -52,7 +52,7 @@ package struct ActiveProducers: Sendable {
         }
     }
 
-    /// Frees what is charged for producers that have been idle for `idleTime`.
+    /// Releases the charge of producers that have been idle for `idleTime`.
     package mutating func expire(now: MonotonicTime) {
         remove { now - $0.lastWrite >= Self.idleTime }
     }
@@ -64,7 +64,7 @@ package struct ActiveProducers: Sendable {
         for entry in entries.values where isIdle(entry) { counts[entry.owner, default: 0] += 1 }
         guard !counts.isEmpty else { return }
         for (owner, count) in counts { quota.add(-count * Self.footprint, to: owner) }
-        // A new dictionary, because one never gives back its capacity.
+        // Build a new dictionary, because dictionaries never shrink.
         entries = entries.filter { !isIdle($0.value) }
     }
 }

@@ -5,15 +5,15 @@ package import Protocol
 internal import SwiftProtobuf
 
 extension Transaction {
-    /// Kafka's records of transactions, which have another form, are of kind 0.
+    /// Distinct from kind 0, which Kafka uses for its own transaction record format.
     private static let kind: UInt8 = 200
 
-    /// - Parameter transaction: `nil` forgets the id.
+    /// - Parameter transaction: `nil` for a tombstone.
     static func record(_ transaction: Transaction?, of id: String) -> StoredRecord {
         StoredRecord(kind: kind, name: id.utf8, value: transaction?.wire)
     }
 
-    /// Reads what `record` gave; `nil` for another kind of record.
+    /// Decodes the result of `record`; returns `nil` for another record kind.
     static func read(_ record: StoredRecord) throws(Failure) -> (String, Transaction?)? {
         guard let name = record.name(ifKind: kind) else { return nil }
         let id = String(decoding: name, as: UTF8.self)
@@ -91,12 +91,12 @@ extension ProducerEpoch {
         try self.init(checking: wire.id, wire.epoch)
     }
 
-    /// - Throws: `INVALID_REQUEST` for what no coordinator can have given out.
+    /// - Throws: `INVALID_REQUEST` if the id or the epoch is out of range.
     package init(checking id: Int64, _ epoch: Int32) throws(Failure) {
         guard id >= 0, epoch >= 0, let epoch = Int16(exactly: epoch) else {
             throw Failure(
                 .invalidRequest,
-                "there is no producer \(id) with epoch \(epoch); give the ones that came with an answer"
+                "there is no producer \(id) with epoch \(epoch); use the values from the last response"
             )
         }
         self.init(id: id, epoch: epoch)
@@ -137,6 +137,6 @@ extension Participant {
 
 extension Failure {
     fileprivate static var senseless: Failure {
-        Failure(.corruptMessage, "a transaction's record makes no sense")
+        Failure(.corruptMessage, "a transaction record is malformed")
     }
 }

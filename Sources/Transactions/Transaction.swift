@@ -1,10 +1,10 @@
 internal import Coordination
 internal import Essentials
 
-/// What is known of one transactional id: its producer, and its newest transaction.
+/// The state of one transactional id: its producer and its latest transaction.
 ///
-/// *empty* or *ended* → *open*, when the first participant is added → *ending*, when it is committed or aborted, or its
-/// time is up → *ended*, when all participants have their markers. A producer that begins makes it *empty*.
+/// *empty* or *ended* → *open*, when the first participant is added → *ending*, on commit, abort or timeout → *ended*,
+/// when all markers are written. Initializing a producer returns to *empty*.
 package struct Transaction: Equatable, Sendable {
     package enum Phase: Equatable, Sendable {
         case empty
@@ -13,37 +13,37 @@ package struct Transaction: Equatable, Sendable {
         case ended(Decision)
     }
 
-    /// Why a producer's epoch is over, where no other producer has taken its place.
+    /// Why a producer's epoch ended, other than by fencing.
     enum EpochEnd: Int32, Sendable {
         case committed = 1
         case aborted
-        /// The transaction's time was up, an operator aborted it, or its producer is starting over.
+        /// The transaction timed out, an operator aborted it, or its producer is reinitializing.
         case abortedForIt
-        /// Its producer has started over before it had a transaction in that epoch.
+        /// The producer reinitialized without a transaction in that epoch.
         case unused
     }
 
     struct Previous: Equatable, Sendable {
         var producer: ProducerEpoch
         var end: EpochEnd
-        /// The producer has started over since.
+        /// Whether the producer has reinitialized since.
         var isRenewed = false
     }
 
     package internal(set) var producer: ProducerEpoch
     package internal(set) var timeout: Duration
     package internal(set) var phase = Phase.empty
-    /// Counts the transactions, so that participants tell them apart where their epoch is the same.
+    /// A counter that distinguishes transactions with the same producer epoch.
     package internal(set) var number: Int64 = 0
     /// Empty unless it is open or ending.
     package internal(set) var participants: Set<Participant> = []
-    /// When the newest transaction began, in milliseconds since 1970.
+    /// When the latest transaction started, in milliseconds since 1970.
     package internal(set) var startedAt: Int64 = 0
     var changedAt: Int64 = 0
-    /// By this a request is recognised that is sent again because its answer was lost.
+    /// The previous epoch, kept to recognize retries after a lost response.
     var previous: Previous?
 
-    /// Whether readers of committed records may be waiting for it.
+    /// Whether `read_committed` consumers may be waiting for the transaction.
     package var isUnfinished: Bool {
         switch phase {
         case .open, .ending: true
@@ -51,7 +51,7 @@ package struct Transaction: Equatable, Sendable {
         }
     }
 
-    /// About the memory for the participants, also while their markers are written.
+    /// The estimated memory of the participants, including while their markers are written.
     var participantBytes: Int {
         participants.reduce(0) { sum, participant in
             guard case .group(let name) = participant else { return sum + 128 }
@@ -59,7 +59,7 @@ package struct Transaction: Equatable, Sendable {
         }
     }
 
-    /// The phase in the words of Kafka's tools.
+    /// Kafka's name for the phase.
     package var stateName: String {
         switch phase {
         case .empty: "Empty"
@@ -69,13 +69,13 @@ package struct Transaction: Equatable, Sendable {
         }
     }
 
-    /// All that `stateName` can be, and what Kafka has beside it.
+    /// All of Kafka's state names, including those that `stateName` never returns.
     package static let stateNames: Set = [
         "Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort",
         "Dead", "PrepareEpochFence",
     ]
 
-    /// Refuses whoever is not the producer, in its newest epoch (T3, T8).
+    /// T3, T8: rejects everything but the current producer id and epoch.
     func check(_ caller: ProducerEpoch, of id: String) throws(Failure) {
         if caller == producer, caller.epoch < .max { return }
         if let previous, previous.producer == caller {
@@ -84,7 +84,7 @@ package struct Transaction: Equatable, Sendable {
                 previous.end == .abortedForIt
                     ? "the transaction of '\(id)' was aborted, because it was open for longer than"
                         + " \(timeout.milliseconds) ms or by an operator; initialize again"
-                    : "epoch \(caller.epoch) of '\(id)' is over; go on with the one that came with the answer"
+                    : "epoch \(caller.epoch) of '\(id)' has ended; use the epoch from the last response"
             )
         }
         guard caller.id == producer.id else { throw .unknownProducer(caller, of: id) }

@@ -1,16 +1,16 @@
 package import Coordination
 package import Essentials
 
-/// The transactional ids of one partition of `__transaction_state` (KIP-98, KIP-360, KIP-890).
+/// The state machine for the transactional ids of one `__transaction_state` partition (KIP-98, KIP-360, KIP-890).
 ///
-/// A broker that begins to coordinate makes a new value, gives it all committed records by `replay`, and then `loaded`.
-/// The value runs ahead of the log: what it tells is true only when its records so far are committed.
+/// A new coordinator passes all committed records to `replay`, then calls `finishLoading`. The state runs ahead of the
+/// log: its output is valid only once all records so far are committed.
 ///
-/// A request for the next transaction that comes while the last one is ending waits here until that is done, which takes
-/// milliseconds, where Kafka has its client come again.
+/// A request for the next transaction is parked while the previous one is ending, which takes milliseconds. Kafka makes
+/// the client retry instead.
 package struct TransactionCoordinator: Sendable {
     private enum Due: Hashable, Sendable {
-        /// An open transaction's time is up; or an id without one is forgotten.
+        /// An open transaction times out, or an idle id expires.
         case timeout(String)
         case patience(String)
     }
@@ -24,20 +24,20 @@ package struct TransactionCoordinator: Sendable {
     package private(set) var transactions: [String: Transaction] = [:]
     private let settings: TransactionSettings
     private var accounts: StateAccounts
-    /// Participants are charged apart from the ids, so that idle ids never block a transaction.
+    /// Participants are charged separately from ids, so that idle ids never block a transaction.
     private var participantAccounts: StateAccounts
     private var waiting: [String: [Waiting]] = [:]
-    /// When each principal's ids were last searched for idle ones, if that was within `evictionInterval`.
+    /// When each principal's ids were last scanned for idle ones, if within `evictionInterval`.
     private var lastEvictions: [Principal: MonotonicTime] = [:]
     private var deadlines = Deadlines<Due>()
     private var output = TransactionOutput()
     private var time = Moment(now: .zero, wallClock: 0)
 
-    /// The most partitions and groups of one transaction, which are written down together.
+    /// The maximum number of partitions and groups per transaction, which are stored in one record.
     static let maxParticipants = 50_000
-    /// How long requests wait for a transaction that is ending.
+    /// How long requests stay parked behind an ending transaction.
     static let patience = Duration.seconds(5)
-    /// How long an id must have been unused to expire early: far longer than a client retries a commit.
+    /// How long an id must be idle to be evicted early: far longer than a client retries a commit.
     private static let minIdleTime = Duration.seconds(86_400)
     private static let evictionInterval = Duration.seconds(60)
     private static let maxEvictions = 1_000
@@ -54,7 +54,7 @@ package struct TransactionCoordinator: Sendable {
         participantAccounts = StateAccounts(transactionQuota)
     }
 
-    /// Frees what is charged to the quotas, before the value is thrown away.
+    /// Releases the quota charges; call it before discarding the value.
     package mutating func close() {
         accounts.close()
         participantAccounts.close()
@@ -62,9 +62,9 @@ package struct TransactionCoordinator: Sendable {
 
     // MARK: Loading
 
-    /// Takes a committed record into account, before `loaded`.
+    /// Applies a committed record, before `finishLoading`.
     ///
-    /// - Throws: if the record can't be read.
+    /// - Throws: if the record is malformed.
     package mutating func replay(_ record: StoredRecord) throws(Failure) {
         guard let (id, transaction) = try Transaction.read(record) else { return }
         transactions[id] = transaction
@@ -73,7 +73,7 @@ package struct TransactionCoordinator: Sendable {
         charge(id)
     }
 
-    /// All records are here: what the last coordinator has decided is carried out (T7).
+    /// Restarts the timers and resends the markers of decided transactions, so all participants get the outcome (T7).
     package mutating func loaded(at time: Moment) -> TransactionOutput {
         step(at: time) { coordinator in
             for (id, transaction) in coordinator.transactions.sorted(by: { $0.key < $1.key }) {
@@ -84,7 +84,7 @@ package struct TransactionCoordinator: Sendable {
 
     // MARK: Steps
 
-    /// - Parameter caller: who is charged for what the request adds; without one, the owner of the id.
+    /// - Parameter caller: the principal charged for growth; defaults to the owner of the id.
     package mutating func perform(
         _ request: TransactionRequest, for id: String, by caller: Principal? = nil,
         _ call: CallNumber, at time: Moment
@@ -92,7 +92,7 @@ package struct TransactionCoordinator: Sendable {
         step(at: time) { $0.serve(Waiting(request: request, call: call, caller: caller), for: id) }
     }
 
-    /// All participants have the marker of the transaction with this number.
+    /// Completes transaction `number` once all participants have its marker.
     package mutating func markersWritten(
         of id: String, number: Int64, at time: Moment
     ) -> TransactionOutput {
@@ -110,7 +110,7 @@ package struct TransactionCoordinator: Sendable {
         }
     }
 
-    /// When `tick` is due; `nil` while nothing runs out.
+    /// When `tick` is due; `nil` without deadlines.
     package var nextDeadline: MonotonicTime? { deadlines.next }
 
     package mutating func tick(at time: Moment) -> TransactionOutput {
@@ -148,7 +148,7 @@ package struct TransactionCoordinator: Sendable {
         }
     }
 
-    /// - Returns: the state after the request; `nil` if that has to wait for a transaction that is ending.
+    /// - Returns: the state after the request; `nil` if it must wait for an ending transaction.
     private mutating func decide(
         _ request: TransactionRequest, for id: String, by caller: Principal?
     ) throws(Failure) -> Transaction? {
@@ -160,10 +160,12 @@ package struct TransactionCoordinator: Sendable {
             return try add(participants, to: try transaction(id, of: producer), of: id)
         case .verify(let participant, let producer):
             let transaction = try transaction(id, of: producer)
+            // T9: a participant accepts writes only for an open transaction that includes it.
             guard transaction.phase == .open, transaction.participants.contains(participant) else {
                 throw Failure(
                     .invalidTransactionState,
-                    "'\(id)' has no open transaction that this was added to; add it first")
+                    "'\(id)' has no open transaction that includes this partition or group; add it first"
+                )
             }
             return transaction
         case .end(let commits, let producer, let spareID):
@@ -194,7 +196,7 @@ package struct TransactionCoordinator: Sendable {
         guard timeout >= .milliseconds(1), timeout <= settings.maxTimeout else {
             throw Failure(
                 .invalidTransactionTimeout,
-                "a transaction may take 1 to \(settings.maxTimeout.milliseconds) ms"
+                "the transaction timeout must be 1 to \(settings.maxTimeout.milliseconds) ms"
                     + " (transaction.max.timeout.ms), not \(timeout.milliseconds)")
         }
         let spare = ProducerEpoch(id: spareID, epoch: 0)
@@ -209,13 +211,14 @@ package struct TransactionCoordinator: Sendable {
             guard let previous = transaction.previous, previous.producer == resuming else {
                 throw .fenced(id)
             }
-            // The answer was lost.
+            // A retry after a lost response.
             if previous.isRenewed { return transaction }
-            // T8: whoever has opened the next transaction knows the next epoch, so this request is a late one.
+            // T8: the next transaction was opened with the next epoch, so this request is stale and must not end it.
             guard transaction.phase != .open else { throw .fenced(id) }
         }
         switch transaction.phase {
         case .open:
+            // T5: fence the previous producer, and respond only after its transaction has ended.
             abort(transaction, of: id, recoverableBy: resuming)
             return nil
         case .ending:
@@ -223,14 +226,14 @@ package struct TransactionCoordinator: Sendable {
         case .empty, .ended:
             transaction.producer =
                 transaction.producer.isExhausted ? spare : transaction.producer.raised
-            // T14: a commit whose answer was lost may be sent again also after this.
+            // T14: keep the outcome, because a commit whose response was lost may still be retried after this.
             let end = transaction.previous.flatMap { $0.producer == resuming ? $0.end : nil }
             transaction.previous = resuming.map {
                 .init(producer: $0, end: end ?? .unused, isRenewed: true)
             }
             transaction.timeout = timeout
             transaction.phase = .empty
-            // An id whose owner was not stored passes to its producer.
+            // An id without a stored owner is transferred to its producer.
             if let caller, accounts.owner(of: id) == .anonymous {
                 accounts.setOwner(caller.asOwner, of: id)
             }
@@ -251,7 +254,7 @@ package struct TransactionCoordinator: Sendable {
         guard transaction.participants.count <= Self.maxParticipants else {
             throw Failure(
                 .invalidRequest,
-                "a transaction has at most \(Self.maxParticipants) partitions and groups; make several"
+                "a transaction may have at most \(Self.maxParticipants) partitions and groups; split it"
             )
         }
         try participantAccounts.admit(
@@ -273,9 +276,9 @@ package struct TransactionCoordinator: Sendable {
         if let known = transactions[id], let previous = known.previous,
             previous.producer == producer
         {
-            // T8: the answer was lost, and the next transaction, which may be open, is not meant.
+            // T8: a retry after a lost response must not end the next transaction, which may be open.
             if previous.end == end { return known }
-            // A producer that aborts what was aborted for it goes on in the epoch of the markers, as in Kafka.
+            // As in Kafka, a producer whose transaction the coordinator aborted continues in the markers' epoch.
             if !commits, previous.end == .abortedForIt, !producer.isExhausted { return known }
             if previous.end == .committed || previous.end == .aborted {
                 throw Self.endedOtherwise(id, commits: !commits)
@@ -287,7 +290,7 @@ package struct TransactionCoordinator: Sendable {
         case .open: break
         case .empty, .ended:
             guard !commits else { throw Self.notOpen(id, transaction) }
-            // A write that would have begun the transaction may be on its way: the next epoch keeps it out.
+            // A write that would have started the transaction may be in flight; the epoch bump fences it.
             begin(&transaction)
         }
         if producer.isExhausted {
@@ -323,9 +326,9 @@ package struct TransactionCoordinator: Sendable {
         }
     }
 
-    /// Aborts an open transaction that its producer has not ended, and ends its epoch (T12).
+    /// Aborts an open transaction on the coordinator's initiative, and bumps the epoch to fence its producer (T12).
     ///
-    /// - Parameter producer: who may start over as the same producer.
+    /// - Parameter producer: the producer that may reinitialize without being fenced (KIP-360).
     @discardableResult
     private mutating func abort(
         _ open: Transaction, of id: String, recoverableBy producer: ProducerEpoch?
@@ -341,17 +344,17 @@ package struct TransactionCoordinator: Sendable {
     private static func notOpen(_ id: String, _ transaction: Transaction) -> Failure {
         Failure(
             .invalidTransactionState,
-            "'\(id)' has no open transaction: its state is \(transaction.stateName), and one begins with its"
+            "'\(id)' has no open transaction: its state is \(transaction.stateName), and one starts with its"
                 + " first write")
     }
 
     private static func endedOtherwise(_ id: String, commits: Bool) -> Failure {
         Failure(
             .invalidTransactionState,
-            "this transaction of '\(id)' is \(commits ? "committed" : "aborted") already")
+            "this transaction of '\(id)' is already \(commits ? "committed" : "aborted")")
     }
 
-    // MARK: What follows
+    // MARK: State changes
 
     @discardableResult
     private mutating func store(_ changed: Transaction, of id: String) -> Transaction {
@@ -361,12 +364,12 @@ package struct TransactionCoordinator: Sendable {
         charge(id)
         output.records.append(
             Transaction.record(transaction, of: id).owned(by: accounts.owner(of: id)))
-        // The time of an open transaction is counted once, so that a clock that steps does not change it.
+        // Set an open transaction's deadline only once, so that wall clock jumps do not move it.
         if last?.phase != .open || transaction.phase != .open { proceed(with: transaction, of: id) }
         return transaction
     }
 
-    /// About the memory for an id without participants, in all tables that name it (X5).
+    /// The estimated memory of an id without participants, in all tables (X5).
     private static func footprint(ofID id: String) -> Int { 512 + id.footprint }
 
     private mutating func charge(_ id: String) {
@@ -374,7 +377,7 @@ package struct TransactionCoordinator: Sendable {
         participantAccounts.charge(transactions[id]?.participantBytes ?? 0, for: id)
     }
 
-    /// Begins what a transaction's phase asks for.
+    /// Sets the deadline or emits the markers that the transaction's phase requires.
     private mutating func proceed(with transaction: Transaction, of id: String) {
         func end(of duration: Duration, since start: Int64) -> MonotonicTime {
             time.now + (duration - min(duration, .milliseconds(max(0, time.wallClock - start))))
@@ -416,7 +419,7 @@ package struct TransactionCoordinator: Sendable {
 
     /// Expires a principal's oldest idle ids if its quota is nearly full, for clients that use each id once (X5).
     ///
-    /// It begins before the quota is full, because other coordinators share the quota and may have no idle ids.
+    /// Eviction starts early because other coordinators share the quota and may have no idle ids.
     private mutating func evictIdleIDs(of owner: Principal) {
         guard accounts.fill(for: owner) >= 0.8 else { return }
         lastEvictions = lastEvictions.filter { [time] in time.now - $1 < Self.evictionInterval }
@@ -434,7 +437,7 @@ package struct TransactionCoordinator: Sendable {
     private mutating func dismissWaiting(for id: String) {
         let failure = Failure(
             .concurrentTransactions,
-            "the last transaction of '\(id)' is still ending, as a partition of it takes no writes; try again"
+            "the last transaction of '\(id)' is still ending, because one of its partitions is unavailable; try again"
         )
         for next in waiting.removeValue(forKey: id) ?? [] {
             output.answers.append((next.call, .failure(failure)))

@@ -1,8 +1,8 @@
-/// Which transactions a partition's leader, or a group's coordinator, lets in during one leader epoch (T9, KIP-890).
+/// Tracks the transactions verified at a partition leader or group coordinator in one leader epoch (T9, KIP-890).
 ///
-/// Before a transaction first writes there, its coordinator is asked, and answers with the transaction's number. That
-/// answer is void if the marker has overtaken it. With the number a marker that comes late is known from that of the open
-/// transaction also where both have the same epoch (T8).
+/// Before a transaction's first write, its coordinator verifies it and returns the transaction number. The response is
+/// ignored if the marker overtook it. The number also distinguishes a late marker from that of the open transaction
+/// when both have the same epoch (T8).
 package struct TransactionGate: Sendable {
     /// A producer that wants to write.
     package struct Entry: Hashable, Sendable {
@@ -19,27 +19,27 @@ package struct TransactionGate: Sendable {
         package var seat: Seat { Seat(producerID: producer.id, participant: participant) }
     }
 
-    /// Where there is one open transaction at most.
+    /// A producer id and participant, which have at most one open transaction.
     package struct Seat: Hashable, Sendable {
         var producerID: Int64
         var participant: Participant
     }
 
     private var open: [Seat: (entry: Entry, number: Int64)] = [:]
-    /// While a coordinator is asked: the largest number whose marker has come since.
+    /// For each verification in flight, the highest transaction number whose marker has arrived since it started.
     private var asking: [Seat: Int64] = [:]
 
     package init() {}
 
-    /// The number of the open transaction; `nil` if its coordinator has to be asked.
+    /// Returns the number of the open transaction; `nil` if it must be verified first.
     package func number(of entry: Entry) -> Int64? {
         open[entry.seat].flatMap { $0.entry == entry ? $0.number : nil }
     }
 
-    /// The coordinator is asked from now on; once at a time for each seat.
+    /// Records that a verification has started; at most one per key may be in flight.
     package mutating func ask(for entry: Entry) { asking[entry.seat] = -1 }
 
-    /// - Parameter number: `nil` if the coordinator has refused, or not answered.
+    /// - Parameter number: `nil` if the coordinator rejected the request or did not respond.
     package mutating func answered(for entry: Entry, number: Int64?) {
         guard let ended = asking.removeValue(forKey: entry.seat), let number, number > ended else {
             return
@@ -47,9 +47,9 @@ package struct TransactionGate: Sendable {
         open[entry.seat] = (entry, number)
     }
 
-    /// A marker has come.
+    /// Handles a transaction marker.
     ///
-    /// - Returns: false if it is not to be written, because it was long ago and a later transaction is open.
+    /// - Returns: false if the marker is stale and must not be written, because a later transaction is open.
     package mutating func end(producerID: Int64, in participant: Participant, number: Int64) -> Bool
     {
         let seat = Seat(producerID: producerID, participant: participant)

@@ -1,7 +1,7 @@
 package import Coordination
 package import Essentials
 
-/// The id and the epoch with which a producer writes.
+/// A producer id and epoch.
 package struct ProducerEpoch: Hashable, Sendable {
     package var id: Int64
     package var epoch: Int16
@@ -11,26 +11,26 @@ package struct ProducerEpoch: Hashable, Sendable {
         self.epoch = epoch
     }
 
-    /// Whether the producer needs another id to go on: the very last epoch is kept for markers.
+    /// Whether the producer needs a new id; the last epoch is reserved for markers.
     package var isExhausted: Bool { epoch >= .max - 1 }
 
     /// The same id in the next epoch.
     var raised: ProducerEpoch { ProducerEpoch(id: id, epoch: epoch == .max ? epoch : epoch + 1) }
 }
 
-/// Who has to hear how a transaction ends.
+/// A recipient of a transaction's markers.
 package enum Participant: Hashable, Comparable, Sendable {
     case partition(TopicPartition)
     /// A group whose offsets the transaction commits.
     case group(String)
 }
 
-/// How a transaction ends.
+/// The outcome of a transaction.
 package struct Decision: Hashable, Sendable {
     package var commits: Bool
-    /// The id and the epoch that the markers have.
+    /// The producer id and epoch in the markers.
     package var producer: ProducerEpoch
-    /// That is the epoch of the transaction's records, as in Kafka's first form of transactions; else the next one.
+    /// Whether the markers have the epoch of the records (transaction version 1) instead of the next one.
     package var keepsEpoch: Bool
 
     package init(commits: Bool, producer: ProducerEpoch, keepsEpoch: Bool) {
@@ -40,35 +40,35 @@ package struct Decision: Hashable, Sendable {
     }
 }
 
-/// What producers, participants and operators ask of a transaction's coordinator.
+/// A request to the transaction coordinator from a producer, a participant or an operator.
 package enum TransactionRequest: Equatable, Sendable {
-    /// A producer begins, and fences the one before it (T5); or it starts over, as what it was (KIP-360).
+    /// Initializes a producer and fences its predecessor (T5), or bumps the epoch of `resuming` (KIP-360).
     ///
-    /// `spareID`: a producer id that nobody has, in case that one is needed.
+    /// `spareID` is an unused producer id, in case one is needed.
     case initialize(timeout: Duration, resuming: ProducerEpoch?, spareID: Int64)
-    /// Adds participants to the open transaction, which begins if there is none.
+    /// Adds participants to the open transaction, starting one if needed.
     case add([Participant], by: ProducerEpoch)
     /// Asks whether a participant is in the open transaction (T9).
     case verify(Participant, by: ProducerEpoch)
-    /// Commits or aborts, and gives the producer its next epoch (KIP-890).
+    /// Commits or aborts, and bumps the producer epoch (KIP-890).
     ///
-    /// `spareID`: needed where the producer `isExhausted`.
+    /// `spareID` is required if the producer `isExhausted`.
     case end(commits: Bool, by: ProducerEpoch, spareID: Int64?)
-    /// The same in Kafka's first form of transactions, where the producer keeps its epoch.
+    /// Commits or aborts without an epoch bump (transaction version 1).
     case endInSameEpoch(commits: Bool, by: ProducerEpoch)
     /// An operator aborts the open transaction.
     case abort
 }
 
-/// What every request gets that succeeds.
+/// The response to a successful request.
 package struct TransactionAnswer: Equatable, Sendable {
-    /// What the producer goes on with.
+    /// The producer id and epoch to use from now on.
     package var producer: ProducerEpoch
-    /// Of the newest transaction.
+    /// The number of the latest transaction.
     package var number: Int64
 }
 
-/// A decision that participants have yet to hear of.
+/// The markers to write for a decided transaction.
 package struct Markers: Equatable, Sendable {
     package var transactionalID: String
     package var number: Int64
@@ -76,18 +76,20 @@ package struct Markers: Equatable, Sendable {
     package var participants: [Participant]
 }
 
-/// What a step asks for; all but the records only when those, and all before them, are committed (T6).
+/// The effects of a step.
+///
+/// T6: responses and markers may be sent only after `records` and all earlier records are committed.
 package struct TransactionOutput: Sendable {
     package var records: [StoredRecord] = []
     package var answers: [(call: CallNumber, result: Result<TransactionAnswer, Failure>)] = []
-    /// To be written until all participants have them; then the coordinator is told `markersWritten`.
+    /// To be retried until all participants have them, then reported with `markersWritten`.
     package var markers: [Markers] = []
 }
 
 package struct TransactionSettings: Sendable {
-    /// The longest time-out that a producer may ask for.
+    /// The maximum transaction timeout that a producer may request.
     package var maxTimeout = Duration.seconds(900)
-    /// How long a transactional id without an open transaction is remembered.
+    /// How long a transactional id without an open transaction is retained.
     package var expiration = Duration.seconds(7 * 86_400)
 
     package init() {}
