@@ -95,7 +95,7 @@ import Testing
         #expect(shares.values.allSatisfy { Set($0.map(\.topic)).count == 2 })
     }
 
-    /// Balance first, then moves, then racks: no other assignment is better, out of all that there are.
+    /// No other assignment is better in balance, then moves, then rack locality.
     @Test(arguments: 0..<8) func uniformIsTheBestOfAllAssignments(part: UInt64) {
         for seed in (part * 25)..<(part * 25 + 25) {
             let problem = RandomProblem(seed: seed, maxMembers: 4, maxPartitions: 6)
@@ -106,7 +106,7 @@ import Testing
 
     // MARK: All
 
-    /// G2: each partition goes to exactly one of those who subscribe to its topic, whatever came in which order.
+    /// G2: each partition goes to exactly one subscriber of its topic, independent of input order.
     @Test(arguments: Assignor.allCases)
     func eachPartitionHasOneOwnerWhateverTheOrder(assignor: Assignor) {
         for seed in 0..<150 as Range<UInt64> {

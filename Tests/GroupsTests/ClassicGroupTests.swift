@@ -2,9 +2,9 @@ import Essentials
 import Groups
 import Testing
 
-/// Kafka's classic protocol, in which a member shares out the partitions.
+/// Kafka's classic protocol, in which the group leader assigns the partitions.
 @Suite struct ClassicGroupTests {
-    /// Both members in a stable generation, the first one leads.
+    /// Two members in a stable generation; the first is the leader.
     private func pair(_ settings: GroupSettings = GroupSettings()) throws -> TestGroups {
         var groups = TestGroups(partitions: 2, settings: settings)
         let one = try groups.sendJoin("one")
@@ -94,7 +94,7 @@ import Testing
         #expect(
             fails(with: .rebalanceInProgress) {
                 try groups.commit("two", 2, partition: 1, offset: 5)
-            }, "nobody has anything between join and sync")
+            }, "no partition is owned between join and sync")
         #expect(fails(with: .illegalGeneration) { try groups.beat("one", 1) })
     }
 
@@ -205,7 +205,7 @@ import Testing
     }
 }
 
-/// Members of the older protocol in a group whose partitions the coordinator shares out.
+/// Classic members in a KIP-848 group.
 @Suite struct ProtocolChangeTests {
     private func stable() throws -> TestGroups {
         var groups = TestGroups(partitions: 2)
@@ -218,7 +218,7 @@ import Testing
         var groups = try stable()
         try groups.commit("classic", 1, partition: 0, offset: 7)
 
-        // The first member of the new protocol gets nothing before the other one has given it up.
+        // The first KIP-848 member gets nothing until the classic member has revoked it.
         groups.join("new")
         #expect(try groups.news("new")?.partitions == [])
         #expect(groups.coordinator.describe(groups.group)?.summary.protocol == .consumer)
@@ -267,7 +267,7 @@ import Testing
         #expect(groups.state == .stable)
     }
 
-    /// The classic members' leader may hear of a topic before the coordinator does.
+    /// The classic leader may learn of a topic before the coordinator does.
     @Test func aTopicThatTheCoordinatorHearsOfLaterStaysWithItsReader() throws {
         var groups = TestGroups(partitions: 2)
         let known = groups.topics.all
@@ -289,7 +289,7 @@ import Testing
         #expect(Set(moved).union(kept) == [0, 1] && kept.count == 1)
     }
 
-    /// Who knows topics by their names goes on with the new one where it read the old one.
+    /// A member that identifies topics by name keeps consuming a recreated topic.
     @Test func aTopicThatIsMadeAgainStaysWithItsReader() throws {
         var groups = TestGroups(partitions: 1)
         _ = try groups.joinAlone("classic")
@@ -311,7 +311,7 @@ import Testing
         #expect(left.count == 2)
     }
 
-    /// A careless leader gives a partition to two members: a third one waits for both.
+    /// A faulty leader assigns a partition to two members; a third must wait for both to revoke it.
     @Test func aPartitionWithTwoReadersIsFreeOnceBothHaveGivenItUp() throws {
         var groups = TestGroups(partitions: 1)
         let calls = [try groups.sendJoin("one"), try groups.sendJoin("two")]

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Groups
 
-/// Bytes from a disk or a stranger may say anything.
+/// Stored and client-supplied bytes may be arbitrary.
 @Suite struct DamagedRecordTests {
-    /// A coordinator that loads them contradicts itself in nothing, and goes on to serve members.
+    /// A coordinator that loads corrupt records keeps its invariants and serves members.
     @Test(arguments: 0..<4) func damagedRecordsStopNoCoordinator(part: UInt64) throws {
         var generator = SeededGenerator(seed: part)
         for _ in 0..<60 {
@@ -36,7 +36,7 @@ import Testing
         }
     }
 
-    /// What clients of Kafka's classic protocol send each other.
+    /// The embedded consumer protocol of classic members.
     @Test func damagedSubscriptionsAndAssignmentsAreErrors() {
         var generator = SeededGenerator(seed: 1)
         let assignment = ConsumerProtocol.encoded(assignment: [
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    /// Changes some bytes, or cuts some off, or nothing.
+    /// Randomly mutates or truncates the bytes, or leaves them intact.
     private func damage(_ bytes: inout [UInt8], _ generator: inout SeededGenerator) {
         guard !bytes.isEmpty, Bool.random(using: &generator) else { return }
         if Int.random(in: 0..<4, using: &generator) == 0 {

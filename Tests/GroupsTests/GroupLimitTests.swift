@@ -33,7 +33,7 @@ struct GroupLimitTests {
         try groups.call { .classicSync(sync, $0) }
     }
 
-    /// Commits for new groups until one is refused; returns how many there are.
+    /// Commits for new groups until one is rejected, and returns their number.
     @discardableResult
     private func fill(_ groups: inout TestGroups, prefix: String = "junk") throws -> Int {
         for number in 0..<10_000 {

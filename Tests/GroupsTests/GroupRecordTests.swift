@@ -53,7 +53,7 @@ import Testing
         #expect(try GroupRecord(record.encoded()) == record)
     }
 
-    /// Kafka's key 1 and value 3, as its own tools read them.
+    /// Kafka's key version 1 and value version 3, which its tools can read.
     @Test func offsetsHaveKafkasForm() throws {
         let record = GroupRecord.offset(
             group: "g",

@@ -2,7 +2,7 @@ import Essentials
 import Groups
 import Testing
 
-/// Members that are heard of by heartbeats, as Kafka's clients are (KIP-848).
+/// Members that send heartbeats, as Kafka's clients do (KIP-848).
 @Suite struct HeartbeatTests {
     private func beat(
         _ groups: inout TestGroups, _ member: String, _ epoch: Int32, owned: [Int32]? = nil,
@@ -12,7 +12,7 @@ import Testing
         if epoch == 0 { request.topics = ["a"] }
         change(&request)
         guard case .heartbeat(let answer) = try groups.call({ .heartbeat(request, $0) }) else {
-            throw Failure(.unknownServerError, "not the answer to a heartbeat")
+            throw Failure(.unknownServerError, "not a heartbeat response")
         }
         return answer
     }
@@ -96,12 +96,12 @@ import Testing
         let two = try beat(&groups, "two", 0)
         let kept = try #require(try beat(&groups, "one", one.epoch).assignment).map(\.partition)
         _ = try beat(&groups, "one", one.epoch, owned: kept)
-        // The second member gets a partition, but not the answer that says so; then it is to go to another.
+        // The second member is assigned a partition but loses the response; then the partition is reassigned.
         let lost = try beat(&groups, "two", two.epoch, owned: [])
         #expect(lost.assignment?.count == 1)
         _ = try beat(&groups, "two", two.epoch, owned: []) { $0.topics = ["none"] }
         #expect(groups.state == .reconciling)
-        // Silence about partitions means that it has what it had.
+        // Omitting the owned partitions means that they are unchanged.
         _ = try beat(&groups, "two", lost.epoch)
         #expect(try beat(&groups, "one", one.epoch).assignment?.count == 2)
     }

@@ -31,13 +31,13 @@ import Testing
 
         groups.join("one", epoch: told.epoch, owned: [0])
         groups.wait(.seconds(10_000))
-        // The new epoch tells its commits from those that are still on their way from the old connection.
+        // The new epoch fences commits still in flight on the old connection.
         let back = try #require(try groups.news("one"))
         #expect(back.partitions == told.partitions && back.epoch > told.epoch)
         #expect(try groups.news("two") == nil)
     }
 
-    /// M5: the commit was under way when the connection was given up.
+    /// M5: the commit was in flight when the connection was abandoned.
     @Test func aCommitFromAnOldConnectionDoesNotPutTheOffsetBack() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one")
@@ -52,7 +52,7 @@ import Testing
         #expect(groups.committed == [0: 9])
     }
 
-    /// A member that is cut off stops when its session is over, and not before.
+    /// A disconnected member stops only when its session expires.
     @Test func aMemberHasItsSessionToGiveUpPartitionsHoweverShortItsRebalanceTimeout() throws {
         var groups = TestGroups(partitions: 2)
         let stream = groups.join("one") { $0.rebalanceTimeout = .seconds(1) }
@@ -79,7 +79,7 @@ import Testing
         groups.join("one", epoch: told.epoch, owned: [0])
         #expect(groups.ended[old]?.code == .fencedMemberEpoch)
         groups.step(.streamEnded(old, isGone: true))
-        #expect(groups.state == .stable, "the end of the old stream concerns nobody")
+        #expect(groups.state == .stable, "the end of the old stream has no effect")
     }
 
     @Test func aMemberThatJoinsAnewHasNothing() throws {
@@ -91,7 +91,7 @@ import Testing
         groups.join("one")
         #expect(
             try groups.news("two")?.partitions.count == 1,
-            "what the first member was still giving up is free")
+            "the partitions that the first member was revoking are released")
         let again = try #require(try groups.news("one"))
         #expect(again.epoch > reduced.epoch)
         #expect(again.partitions.count == 1)
@@ -125,7 +125,7 @@ import Testing
         groups.join("two")
         let reduced = try #require(try groups.news("one")).partitions
 
-        // This was sent before the member heard of its second partition.
+        // Sent before the member learned of its second partition.
         try groups.confirm("one", single.epoch, owned: single.partitions)
         #expect(try groups.news("two")?.partitions == [])
         try groups.confirm("one", both.epoch, owned: reduced)

@@ -18,7 +18,7 @@ import Testing
         #expect(groups.ended[refused]?.code == .groupMaxSizeReached)
         #expect(members(of: groups.group, in: groups) == ["one", "two"])
 
-        // A member that begins anew takes its own place.
+        // A rejoining member replaces itself.
         let again = groups.join("two")
         #expect(groups.ended[again] == nil)
 

@@ -2,22 +2,22 @@ import Essentials
 import Groups
 import Testing
 
-/// Readers of both protocols in one group, who come and go at random.
+/// Consumers of both protocols that join and leave one group at random.
 ///
-/// Nothing is lost between them and the coordinator, but coordinators change.
+/// No message is lost, but the coordinator fails over.
 struct MixedReaders {
     enum Kind {
-        /// A member of the newer protocol, with a stream.
+        /// A KIP-848 member with a stream.
         case stream
-        /// Gives up everything before it joins again.
+        /// Revokes all partitions before rejoining.
         case eager
-        /// Gives up only what goes to others.
+        /// Revokes only the partitions that move.
         case cooperative
     }
 
     enum Stay {
         case out
-        /// Has to come back to another coordinator.
+        /// Must reconnect to another coordinator.
         case cutOff
         case joining(UInt64)
         case syncing(UInt64)
@@ -30,7 +30,7 @@ struct MixedReaders {
         var stay = Stay.out
         var epoch: Int32 = 0
         var owned: Set<Int32> = []
-        /// What it has been told to have from now on, and not said yet.
+        /// The latest assignment, which it has not confirmed yet.
         var unconfirmed: Set<Int32>?
         var heardAt = MonotonicTime.zero
     }
@@ -38,7 +38,7 @@ struct MixedReaders {
     static let partitionCount: Int32 = 5
 
     var groups: TestGroups
-    /// G1: whether two readers had one partition at the same time.
+    /// G1: whether two consumers owned a partition at the same time.
     private(set) var hasDoubleOwner = false
     /// Both protocols, if the group changed between them.
     private(set) var protocols: Set<String> = []
@@ -48,7 +48,7 @@ struct MixedReaders {
     init(seed: UInt64, settings: GroupSettings = GroupSettings()) {
         generator = SeededGenerator(seed: seed)
         groups = TestGroups(partitions: Int(Self.partitionCount), settings: settings)
-        // Consumers of one group have the same assignors, so the older ones are of one kind.
+        // The classic consumers of one group share their assignors, so they are all of one kind.
         let older = Bool.random(using: &generator) ? Kind.eager : .cooperative
         readers = ["one", "two", "three", "four", "five"].enumerated().map { index, name in
             Reader(name: name, kind: index % 2 == 0 ? older : .stream)
@@ -59,7 +59,7 @@ struct MixedReaders {
         Int.random(in: 0..<100, using: &generator) < percent
     }
 
-    /// Some time with comings and goings.
+    /// Runs a period of random joins and leaves.
     mutating func mix(steps: Int) throws {
         for _ in 0..<steps {
             groups.wait(.milliseconds(Int.random(in: 0...300, using: &generator)))
@@ -69,7 +69,7 @@ struct MixedReaders {
             } else if chance(of: 3) {
                 try changeCoordinator()
             } else if chance(of: 3) {
-                // All of one protocol, so that the group goes on with the other.
+                // Remove all members of one protocol, so that the group converts to the other.
                 let isStream = readers[index].kind == .stream
                 for other in readers.indices where (readers[other].kind == .stream) == isStream {
                     try leave(other)
@@ -81,7 +81,7 @@ struct MixedReaders {
         }
     }
 
-    /// Nobody comes or goes any more, and everybody answers at once.
+    /// Stops the joins and leaves, and lets every member respond immediately.
     mutating func settle() throws {
         for _ in 0..<100 {
             groups.wait(.milliseconds(100))
@@ -98,7 +98,7 @@ struct MixedReaders {
         }
         for index in readers.indices
         where groups.now >= readers[index].heardAt + .seconds(10) && !isWaiting(index) {
-            // Its session may be over, which its client knows.
+            // The client knows that its session may have expired.
             forget(index)
         }
         hasDoubleOwner = hasDoubleOwner || Set(owned).count < owned.count
@@ -124,7 +124,7 @@ struct MixedReaders {
         let reader = readers[index]
         let (group, id) = (groups.group, groups.classicIDs[reader.name] ?? reader.name)
         forget(index)
-        // Who is no member can't leave.
+        // Only members can leave.
         _ = try? groups.call { .leave(group: group, member: id, instance: nil, $0) }
     }
 
@@ -155,7 +155,7 @@ struct MixedReaders {
         }
     }
 
-    // MARK: The newer protocol
+    // MARK: The KIP-848 protocol
 
     private mutating func actByStream(_ index: Int) throws {
         let reader = readers[index]
@@ -171,7 +171,7 @@ struct MixedReaders {
             readers[index].owned.formUnion(told.partitions)
             readers[index].unconfirmed = Set(told.partitions)
         } else if let kept = reader.unconfirmed {
-            // It has finished the records at hand.
+            // It has finished its current records.
             readers[index].owned = kept
             readers[index].unconfirmed = nil
             let epoch = try groups.confirm(reader.name, reader.epoch, owned: kept.sorted())
@@ -179,7 +179,7 @@ struct MixedReaders {
         }
     }
 
-    // MARK: The older one
+    // MARK: The classic protocol
 
     private mutating func actByCalls(_ index: Int) throws {
         let reader = readers[index]
@@ -211,7 +211,7 @@ struct MixedReaders {
             try groups.sendJoin(reader.name, owned: reader.owned.sorted()))
     }
 
-    /// One after the other; what another member still has goes to nobody in this round.
+    /// Assigns round-robin; a partition that another member still owns stays unassigned in this generation.
     private func share(among members: [ClassicJoined.Member]) -> [String: [Int32]] {
         var shares = Dictionary(uniqueKeysWithValues: members.map { ($0.id, [Int32]()) })
         for partition in 0..<Self.partitionCount {

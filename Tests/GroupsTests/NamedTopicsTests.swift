@@ -2,7 +2,7 @@ import Testing
 
 @testable import Groups
 
-/// The topics that classic members name, which they have to be allowed to see.
+/// The topics that classic members list, for which they need authorization.
 @Suite struct NamedTopicsTests {
     private let id = ClassicMemberID(group: "g", member: "m")
 

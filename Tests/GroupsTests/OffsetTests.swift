@@ -41,7 +41,7 @@ import Testing
             })
     }
 
-    /// A simple client works through its stream in order, and does not look ahead for a newer epoch.
+    /// A simple client processes its stream in order, without looking ahead for a newer epoch.
     @Test func anEpochOfTheStreamCommitsWhatTheMemberHasHadSince() throws {
         var groups = TestGroups(partitions: 2)
         let other = groups.join("other", releasesAtOnce: true)
@@ -56,7 +56,7 @@ import Testing
             fails(with: .staleMemberEpoch) {
                 try groups.commit("one", single.epoch, partition: 1 - kept, offset: 5)
             }, "it was given that partition in a later epoch")
-        // Whatever is still on its way when the member comes back is void.
+        // Commits still in flight when the member reconnects are fenced.
         groups.join("one", epoch: single.epoch, owned: [kept])
         #expect(
             fails(with: .staleMemberEpoch) {
@@ -94,7 +94,7 @@ import Testing
         #expect(groups.coordinator.describe(groups.group) == nil)
     }
 
-    /// Members that begin at the end where they find no offset would leave out its first records.
+    /// Members that reset to the latest offset would otherwise skip the partition's first records.
     @Test func aNewPartitionIsReadFromItsBeginning() throws {
         var groups = TestGroups(partitions: 1)
         groups.join("one") { $0.topicPattern = "log-.*" }
@@ -120,7 +120,7 @@ import Testing
         #expect(groups.committed == [1: 0, 2: 0])
     }
 
-    /// There may be old records that nobody asked for.
+    /// The topic may have old records that the group does not want.
     @Test func whereAGroupBeginsInTopicsThatWereThereIsLeftToItsMembers() throws {
         var groups = TestGroups(partitions: 1, 1)
         groups.join("one")

@@ -1,11 +1,11 @@
 import Essentials
 import Groups
 
-/// A small group with all sorts of subscriptions, racks and earlier assignments, which follow from a seed.
+/// A small group with random subscriptions, racks and previous assignments, derived from a seed.
 struct RandomProblem {
-    /// Ordered as the wishes are: each outweighs the next.
+    /// Compared in order of priority: each component outweighs the next.
     struct Cost: Comparable {
-        /// The sum of the squares of the members' shares: least when they are as equal as possible.
+        /// The sum of the squared partition counts, which is minimal when they are balanced.
         var imbalance = 0
         var moves = 0
         var foreignRacks = 0
@@ -38,7 +38,7 @@ struct RandomProblem {
             }
             members.append(member)
         }
-        // Some partitions had an owner, who may not subscribe any more.
+        // Some partitions have a previous owner, which may have unsubscribed.
         for topic in topics {
             for number in 0..<topic.partitionCount + 1 where Bool.random(using: &generator) {
                 let owner = Int.random(in: 0..<members.count, using: &generator)
@@ -78,7 +78,7 @@ struct RandomProblem {
         if let rack = member.rack, !value.racks(partition).contains(rack) { cost.foreignRacks += 1 }
     }
 
-    /// The cost of the best of all assignments, each of which is tried.
+    /// The cost of the best assignment, found by exhaustive search.
     func leastCost() -> Cost {
         var best = Cost(imbalance: .max)
         var counts = [Int](repeating: 0, count: value.members.count)

@@ -63,7 +63,7 @@ import Testing
         let name = groups.group
         try groups.call { .leave(group: name, member: "one", instance: nil, $0) }
         guard case .assigned(let assignment)? = groups.lastEvent("two") else {
-            Issue.record("the second member was told nothing")
+            Issue.record("the second member received no event")
             return
         }
         #expect(assignment.partitions.map(\.committed?.offset) == [42])
@@ -118,13 +118,13 @@ import Testing
         var groups = TestGroups(partitions: 2, 1)
         groups.join("one") { $0.topics = ["a", "b"] }
         #expect(try groups.news("one")?.partitions == [0, 1, 0])
-        // A broker whose metadata are behind takes over.
+        // A broker with stale metadata takes over.
         groups.changeTopics { $0.all.removeFirst() }
         groups.join("two") { $0.topics = ["a", "b"] }
         #expect(groups.coordinator.describe(groups.group)?.members.flatMap(\.target).count == 3)
     }
 
-    /// Each change would otherwise be told to all members, by which a start of all costs its square.
+    /// Otherwise every change is sent to all members, and starting them all takes quadratic time.
     @Test func whatAHugeGroupIsToldGrowsOnlyWithItsSize() throws {
         let count = 300
         var groups = TestGroups(partitions: count)

@@ -1,17 +1,17 @@
 import Essentials
 import Groups
 
-/// Runs the commands of a scenario file on one group that reads a topic, and tells what its members hear.
+/// Runs a scenario file against one group with one topic, and prints the events that its members receive.
 ///
-/// - `topic COUNT`: the topic has so many partitions; first of all.
-/// - `join A [instance=i] [timeout=30s]`: A joins by a stream, with that time to give up partitions.
-/// - `back A`: A opens another stream, and says what it has.
-/// - `confirm A [0,1]`: A says that it has these partitions and no others.
-/// - `gone A`, `silent A`: its connection was closed, or nothing is heard of it any more.
-/// - `commit A PARTITION OFFSET [epoch=1]`: with the newest epoch that A has heard of, unless another is given.
-/// - `time 11s`: so much time passes.
-/// - `takeover`: another broker loads what is committed, and coordinates from now on.
-/// - `status`: the members that the coordinator knows, and what is committed.
+/// - `topic COUNT`: sets the partition count; must come first.
+/// - `join A [instance=i] [timeout=30s]`: A joins with a stream and this rebalance timeout.
+/// - `back A`: A opens a new stream and reports its partitions.
+/// - `confirm A [0,1]`: A reports that it owns exactly these partitions.
+/// - `gone A`, `silent A`: A's connection is closed, or A becomes unreachable.
+/// - `commit A PARTITION OFFSET [epoch=1]`: A commits, by default with the latest epoch it has received.
+/// - `time 11s`: advances the clock.
+/// - `takeover`: another broker loads the committed records and becomes the coordinator.
+/// - `status`: prints the members and the committed offsets.
 final class ScenarioRunner {
     private struct Member {
         var stream: MemberStream
@@ -82,7 +82,7 @@ final class ScenarioRunner {
         return []
     }
 
-    /// What members have heard since the last command.
+    /// The events that members have received since the last command.
     private func news() -> [String] {
         members.keys.sorted().compactMap { id in
             guard members[id]?.hasEnded == false else { return nil }

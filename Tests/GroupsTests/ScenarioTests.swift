@@ -1,7 +1,7 @@
 import SimulationSupport
 import Testing
 
-/// What a group does, step by step: see `ScenarioRunner`.
+/// Step-by-step group scenarios; see `ScenarioRunner`.
 struct ScenarioTests {
     private static let folder = ScenarioFolder(beside: #filePath)
 

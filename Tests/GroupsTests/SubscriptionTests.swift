@@ -70,7 +70,7 @@ import Testing
         #expect(fails(with: .unsupportedAssignor) { _ = try groups.news("one") })
     }
 
-    // MARK: Assignors of the members
+    // MARK: Client-side assignors
 
     private func task(_ groups: TestGroups, _ member: String) throws -> AssignmentTask {
         guard case .assign(let task)? = groups.lastEvent(member) else {

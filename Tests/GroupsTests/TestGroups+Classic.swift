@@ -5,7 +5,7 @@ import Testing
 /// Members of Kafka's classic protocol that subscribe to `a`.
 extension TestGroups {
     func classicJoin(_ member: String, owned: [Int32] = []) -> ClassicJoin {
-        // Version 1: one topic, no user data, and the partitions that the member has.
+        // Version 1: one topic, no user data, and the owned partitions.
         var metadata: [UInt8] = [0, 1, 0, 0, 0, 1, 0, 1, 0x61, 255, 255, 255, 255]
         metadata += [0, 0, 0, owned.isEmpty ? 0 : 1]
         if !owned.isEmpty { metadata += [0, 1, 0x61] + bytes(owned) }
@@ -23,9 +23,9 @@ extension TestGroups {
         }
     }
 
-    /// Joins, with an id that was asked for before.
+    /// Obtains a member id and joins with it.
     ///
-    /// - Returns: the number of the call, whose answer may take time.
+    /// - Returns: the id of the request, whose response may be deferred.
     mutating func sendJoin(
         _ member: String, owned: [Int32] = [], _ change: (inout ClassicJoin) -> Void = { _ in }
     ) throws -> UInt64 {
@@ -33,7 +33,7 @@ extension TestGroups {
         change(&request)
         if request.id.member.isEmpty, request.id.instance == nil {
             guard case .classicMemberID(let id) = try call({ .classicJoin(request, $0) }) else {
-                throw Failure(.unknownServerError, "no id was told")
+                throw Failure(.unknownServerError, "no member id was returned")
             }
             classicIDs[member] = id
             request.id.member = id
@@ -41,10 +41,10 @@ extension TestGroups {
         return send { .classicJoin(request, $0) }
     }
 
-    /// The answer to a join, with the members' names instead of their ids.
+    /// The JoinGroup response, with the members' names instead of their ids.
     mutating func joined(_ call: UInt64) throws -> ClassicJoined {
         guard case .classicJoined(var joined) = try answer(call) else {
-            throw Failure(.unknownServerError, "not the answer to a join")
+            throw Failure(.unknownServerError, "not a join response")
         }
         joined.member = name(joined.member)
         joined.leader = name(joined.leader)
@@ -86,10 +86,10 @@ extension TestGroups {
         return send { .classicSync(request, $0) }
     }
 
-    /// The partitions that the answer to a sync has.
+    /// The partitions in a SyncGroup response.
     mutating func synced(_ call: UInt64) throws -> [Int32] {
         guard case .classicSynced(let synced) = try answer(call) else {
-            throw Failure(.unknownServerError, "not the answer to a sync")
+            throw Failure(.unknownServerError, "not a sync response")
         }
         // One topic at most: after its name comes the number of partitions.
         return synced.assignment.dropFirst(13).dropLast(4).chunks(of: 4).map {

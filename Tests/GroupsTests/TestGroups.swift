@@ -22,7 +22,7 @@ struct TestTopics: GroupTopics {
 
 /// A coordinator, its log, and the members that it talks to.
 struct TestGroups {
-    /// What a member with a stream was told last.
+    /// The last assignment sent to a member with a stream.
     struct Told: Equatable {
         var epoch: Int32
         var partitions: [Int32]
@@ -37,22 +37,22 @@ struct TestGroups {
     private var owners: [Principal] = []
     private let quota: StateQuota?
     private let transactionQuota: StateQuota?
-    /// Whose requests the next steps are.
+    /// The principal of the following requests.
     var caller = Principal.anonymous
-    /// What each stream brought and was not asked about yet.
+    /// The events of each stream that the test has not read yet.
     private(set) var events: [MemberStream: [MemberEvent]] = [:]
-    /// What streams ended with.
+    /// The errors that ended streams.
     private(set) var ended: [MemberStream: Failure] = [:]
-    /// Answers of calls that had to wait.
+    /// The responses to parked requests.
     private(set) var lateAnswers: [UInt64: Result<GroupAnswer, Failure>] = [:]
     /// The newest of each member.
     private var streams: [String: MemberStream] = [:]
     private var lastNumber: UInt64 = 0
-    /// The ids that classic members were given; tests call them by their clients' names.
+    /// The ids of classic members, by the client names that tests use.
     var classicIDs: [String: String] = [:]
 
     let group = "readers"
-    /// They look at every member, which takes too long in huge groups.
+    /// Invariant checks scan every member, which is too slow in huge groups.
     var checksInvariants = true
 
     /// - Parameter partitions: the number of each topic's partitions; the topics are called `a`, `b` and so on.
@@ -97,7 +97,7 @@ struct TestGroups {
         if checksInvariants { coordinator.checkInvariants() }
     }
 
-    /// - Returns: the number of the call, which `lateAnswers` has if the answer was not ready yet.
+    /// - Returns: the id of the request, under which a deferred response is recorded.
     @discardableResult
     mutating func send(_ input: (CallNumber) -> GroupInput) -> UInt64 {
         lastNumber += 1
@@ -110,13 +110,13 @@ struct TestGroups {
         try answer(send(input))
     }
 
-    /// What a call that was sent has got.
+    /// Returns the response to an earlier request.
     mutating func answer(_ call: UInt64) throws -> GroupAnswer {
         let answer = lateAnswers.removeValue(forKey: call)
         return try #require(answer, "the call waits").get()
     }
 
-    /// Lets time pass, and the coordinator act whenever something runs out.
+    /// Advances the clock, ticking the coordinator at each deadline.
     mutating func wait(_ duration: Duration) {
         let end = now + duration
         while let due = coordinator.nextDeadline, due <= end {
@@ -148,7 +148,7 @@ struct TestGroups {
 
     // MARK: Members with a stream
 
-    /// Joins, and subscribes to `a` unless `change` says something else.
+    /// Joins with a subscription to `a`, unless `change` overrides it.
     @discardableResult
     mutating func join(
         _ member: String, epoch: Int32 = 0, owned: [Int32]? = nil, releasesAtOnce: Bool = false,
@@ -174,7 +174,7 @@ struct TestGroups {
         TopicPartition(topic: Self.id(topic), partition: number)
     }
 
-    /// The member says what it has.
+    /// Reports the member's owned partitions.
     @discardableResult
     mutating func confirm(_ member: String, _ epoch: Int32, owned: [Int32]) throws -> Int32 {
         let request = heartbeat(member, epoch, owned: owned)
@@ -182,9 +182,9 @@ struct TestGroups {
         return answer.epoch
     }
 
-    /// What the member was told last, if anything since the last time.
+    /// Returns the member's latest assignment, if there is a new one.
     ///
-    /// - Throws: what its stream has ended with.
+    /// - Throws: the error that ended its stream.
     mutating func news(_ member: String) throws -> Told? {
         let stream = try #require(streams[member])
         if let failure = ended[stream] { throw failure }
@@ -204,7 +204,7 @@ struct TestGroups {
 
     // MARK: Offsets
 
-    /// Commits one offset; throws why it was refused.
+    /// Commits one offset, and throws if it is rejected.
     mutating func commit(
         _ member: String = "", _ epoch: Int32 = -1, partition: Int32, offset: Offset,
         metadata: String = ""

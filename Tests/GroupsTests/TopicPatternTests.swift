@@ -87,7 +87,7 @@ import Testing
         }
     }
 
-    /// A matcher that goes back to try other ways would not end here.
+    /// A backtracking matcher would not finish here.
     @Test func nestedRepetitionsTakeNoLonger() throws {
         let pattern = try TopicPattern("((a*)*b?)*c")
         let name = String(repeating: "a", count: 249)

@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(
-        "T13: offsets count with the commit of their own transaction only, also at the next coordinator"
+        "T13: offsets become visible only when their own transaction commits, also after a failover"
     )
     func offsetsWaitForTheirMarker() throws {
         var groups = TestGroups(partitions: 1)
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(
-        "G5, T13: the next owner is told when the last one's transaction has ended, and the last one is fenced"
+        "G5, T13: the next owner waits for the transaction of the previous one, which is fenced"
     )
     func theNextOwnerWaits() throws {
         var groups = TestGroups(partitions: 1)

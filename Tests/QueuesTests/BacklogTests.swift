@@ -20,7 +20,7 @@ import Testing
         }
         queue.readSize = 2_000
         for index in 0..<count {
-            // Due times that differ, and are not in the order of the offsets.
+            // Distinct due times that are not in offset order.
             let delay = Self.day + .milliseconds(index * 7_919 % 1_000_003)
             switch backlog {
             case .delayed: queue.append(after: delay)
@@ -45,7 +45,7 @@ import Testing
         } / jobs
     }
 
-    @Test("SG2: a job beside 5,000 retries writes about as much as one without them")
+    @Test("SG2: a record writes about as many bytes with 5,000 pending retries as without")
     func bytesBesideRetries() throws {
         var empty = try TestQueue()
         let baseline = try bytesPerJob(&empty)
@@ -145,9 +145,9 @@ import Testing
         #expect(got == [[0], [2], [1, 3]])
     }
 
-    // MARK: What is stored
+    // MARK: Storage
 
-    /// Offset 0 is held by "a", 1 waits for a retry, 2 is done, 3 and 4 are available.
+    /// Offset 0 is acquired by "a", 1 awaits a retry, 2 is finished, 3 and 4 are available.
     private static let inlineHeader = StoredRecord(
         key: [0, 202] + TestQueue.partition.topic.bytes + [0, 0, 0, 0, 113],
         value: [
@@ -247,7 +247,7 @@ import Testing
         #expect(queue.log.count == 1)
     }
 
-    // MARK: SG5: what blocks a group is reported
+    // MARK: SG5: blockages are reported
 
     @Test func theLimitsOfTheBacklogAreReportedUntilTheyAreRaised() throws {
         var queue = try TestQueue(usesPages: false)

@@ -48,7 +48,7 @@ import Testing
         queue.wait(.seconds(30))
         _ = queue.acquire("a")
         try queue.say(.release(reason: "busy"), of: 1, by: "a")
-        // The letters that were not written are the next coordinator's to write.
+        // The next coordinator writes the remaining dead letters.
         queue.takesDeadLetters = true
         try queue.takeOver()
         #expect(
@@ -139,7 +139,7 @@ import Testing
         #expect(refused > 0)
     }
 
-    /// Workers do anything, or vanish, while coordinators change and the metadata level is raised.
+    /// Consumers act at random or disappear, while coordinators fail over and the metadata level is raised.
     @Test(arguments: Seeds.chosen(usually: 40))
     func everyRecordIsDoneOnceAndKeysKeepTheirOrder(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)

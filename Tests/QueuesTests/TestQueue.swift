@@ -4,20 +4,20 @@ import NIOCore
 import Queues
 import Records
 
-/// A coordinator of the one share group "q", with one partition that it reads at once.
+/// A coordinator of the share group "q", with one partition whose reads complete immediately.
 struct TestQueue {
     static let partition = TopicPartition(topic: TopicID(high: 0, low: 1), partition: 0)
 
     private(set) var coordinator: QueueCoordinator
     private let quota: StateQuota?
     private(set) var time = Moment(now: .zero, wallClock: 1_000_000)
-    /// What the partition has, and where it ends.
+    /// The partition's records and end offset.
     var records: [Record] = []
     private var end: Offset = 0
     private(set) var log: [StoredRecord] = []
     private(set) var deadLetters: [DeadLetter] = []
     var takesDeadLetters = true
-    /// The most records of one read.
+    /// The maximum number of records per read.
     var readSize = 1_000
     var servesReads = true
     /// The metadata level allows pages.
@@ -66,7 +66,7 @@ struct TestQueue {
 
     mutating func append(_ count: Int) { for _ in 0..<count { append() } }
 
-    /// Steps the coordinator, and carries out all that follows.
+    /// Steps the coordinator and executes all resulting effects.
     @discardableResult
     mutating func step<Result>(_ body: (inout QueueCoordinator, Moment) throws -> Result) rethrows
         -> Result
@@ -120,7 +120,7 @@ struct TestQueue {
         }
     }
 
-    /// Begins to wait for records; `answer` tells what has come of it.
+    /// Sends an acquire request that may be parked.
     mutating func ask(_ worker: String, upTo count: Int = 1, wait: Duration = .seconds(3_600))
         -> UInt64
     {
@@ -133,14 +133,14 @@ struct TestQueue {
 
     func answer(_ call: UInt64) -> [Acquired.Delivery]? { answers[call]?.deliveries }
 
-    /// The offsets of what can be had now.
+    /// Acquires the records available now, and returns their offsets.
     mutating func acquire(_ worker: String, upTo count: Int = 1) -> [Int64] {
         let call = ask(worker, upTo: count)
         step { coordinator, _ in coordinator.cancel(CallNumber(call), in: "q") }
         return answer(call)?.map(\.record.offset.rawValue) ?? []
     }
 
-    /// - Returns: whether the verdict has counted.
+    /// - Returns: whether the acknowledgement succeeded.
     @discardableResult
     mutating func say(_ verdict: Verdict, of offset: Int64, by worker: String) throws -> Bool {
         let offsets = Offset(offset)..<Offset(offset + 1)
@@ -164,7 +164,7 @@ struct TestQueue {
         (coordinator, reads, unburied) = (QueueCoordinator(quota: quota), [], [])
         log = Array(log.prefix(prefix))
         if compacts {
-            // Only the newest of each key, and no tombstones.
+            // Compact: keep the latest value of each key, and no tombstones.
             var seen: Set<[UInt8]> = []
             log = log.reversed().filter { seen.insert($0.key).inserted && $0.value != nil }
                 .reversed()

@@ -4,19 +4,19 @@ import Records
 import Storage
 import Transactions
 
-/// Producers of one transactional id, their coordinator and two partitions, between which messages are lost, repeated and
-/// late, while coordinators and leaders change.
+/// Simulates the producers of one transactional id, their coordinator and two partitions.
 ///
-/// The coordinator, the gates and what partitions know of producers are the real ones.
+/// Messages are lost, duplicated and delayed while coordinators and leaders change. The coordinator, the gates and the
+/// producer state are the real implementations.
 final class SimulatedTransactions {
     enum BrokenRule: CaseIterable {
-        /// T6: markers leave before the decision is committed.
+        /// T6: markers are sent before the decision is committed.
         case markersBeforeCommit
         /// T8: a marker is written although a later transaction is open.
         case lateMarkersCount
         /// T8: a marker for an earlier leader epoch is written.
         case leaderEpochIgnored
-        /// T9: a coordinator's answer counts although the marker has overtaken it.
+        /// T9: a verification is accepted although the marker has overtaken it.
         case overtakenAnswersCount
     }
 
@@ -27,7 +27,7 @@ final class SimulatedTransactions {
         var leaderEpoch = 0
         var isAsking = false
         var end: Offset = 0
-        /// The transactions, by their serial numbers, of the records that wait for a marker, and of those committed.
+        /// The transaction serial numbers of the records awaiting a marker, and of the committed ones.
         var open: [Int] = []
         var committed: [Int] = []
 
@@ -49,23 +49,23 @@ final class SimulatedTransactions {
         var step = Step.initialize
         var identity: ProducerEpoch?
         var serial = 0
-        /// It has given up a write, which may still arrive.
+        /// It has abandoned a write, which may still arrive.
         var hasGivenUp = false
         var sequences: [Int32] = [0, 0]
-        /// Rises with each step, so that answers to earlier ones are known.
+        /// Incremented with each step, to recognize stale responses.
         var turn = 0
     }
 
     private var generator: SeededGenerator
     private let brokenRule: BrokenRule?
-    /// Kafka's first form, in which the producers' own requests are never late, since nothing could tell.
+    /// Transaction version 1, in which producers' requests are never delayed, because it cannot detect that.
     private let keepsEpoch: Bool
     private var time = Moment(now: .zero, wallClock: 0)
-    /// How often each fault happens, in percent; the seed chooses.
+    /// The probability of each fault in percent, derived from the seed.
     private let rates: (late: Int, coordinator: Int, leader: Int, givingUp: Int)
     private var isHealed = false
     private var turn = 0
-    /// What arrives in each turn.
+    /// The messages delivered in each round.
     private var network: [Int: [() -> Void]] = [:]
 
     private var coordinator = TransactionCoordinator()
@@ -74,13 +74,13 @@ final class SimulatedTransactions {
     private var committedCount = 0
     private var held: [(end: Int, tell: () -> Void)] = []
     private var calls: [(Result<TransactionAnswer, Failure>) -> Void] = []
-    /// The markers that the coordinator has yet to hear an answer to.
+    /// The markers that have not been acknowledged to the coordinator.
     private var unconfirmed: [(markers: Markers, left: Set<Participant>)] = []
 
     private let partitions = [Partition(0), Partition(1)]
     private var producers = [Producer()]
     private var serials = 0
-    /// What the markers of each transaction have said, by its number.
+    /// The outcome in the markers of each transaction, by its number.
     private var outcomes: [Int64: Set<Bool>] = [:]
     private var askedToCommit: Set<Int> = []
     private(set) var acknowledged: Set<Int> = []
@@ -112,7 +112,7 @@ final class SimulatedTransactions {
         if committed.count < partitions[0].committed.count { return "T1: a record is there twice" }
         if !acknowledged.isSubset(of: committed) { return "T6: a commit is lost" }
         if !committed.isSubset(of: askedToCommit) {
-            return "T8: what nobody has committed is visible"
+            return "T8: an uncommitted transaction is visible"
         }
         return nil
     }
@@ -208,7 +208,7 @@ final class SimulatedTransactions {
 
     // MARK: Partitions
 
-    /// - Returns: whether the coordinator need not send it again.
+    /// - Returns: whether the marker needs no retry.
     private func write(
         _ markers: Markers, _ epoch: Int32, to partition: Partition, in leaderEpoch: Int
     ) -> Bool {
@@ -240,7 +240,7 @@ final class SimulatedTransactions {
         }
     }
 
-    /// - Parameter answer: is told whether the record is in the log, unless the producer has to try again.
+    /// - Parameter answer: receives whether the record was appended; not called if the producer must retry.
     private func write(
         _ serial: Int, _ sequence: Int32, by producer: ProducerEpoch, to partition: Partition,
         _ answer: @escaping (Bool) -> Void
@@ -263,7 +263,7 @@ final class SimulatedTransactions {
             answer(true)
         }
         if partition.gate.number(of: entry) != nil { return append() }
-        // As after a time-out, the partition asks anew now and then.
+        // The partition occasionally verifies again, as after a timeout.
         guard !partition.isAsking else {
             if chance(10) {
                 (partition.gate, partition.isAsking, partition.leaderEpoch) = (
@@ -296,7 +296,7 @@ final class SimulatedTransactions {
 
     // MARK: Producers
 
-    /// Sends the request of the producer's step, for the first time or again.
+    /// Sends or resends the request for the producer's current step.
     private func act(_ producer: Producer) {
         let turn = producer.turn
         func go(to step: Producer.Step, _ change: () -> Void = {}) {
@@ -355,7 +355,7 @@ final class SimulatedTransactions {
             ) {
                 [self] next in
                 if commits { acknowledged.insert(serial) }
-                // In the first form nothing but another epoch keeps that write out of the next transaction.
+                // In version 1, only an epoch bump keeps that write out of the next transaction.
                 if keepsEpoch, producer.hasGivenUp { return go(to: .initialize) }
                 begin(as: next)
             }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Transactions
 
-/// A coordinator of the one transactional id "t", whose records are committed at once.
+/// A coordinator of the transactional id "t", whose records are committed immediately.
 private struct Bench {
     var coordinator = TransactionCoordinator()
     var time = Moment(now: .zero, wallClock: 1_000)
@@ -91,7 +91,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         #expect(bench.state == "CompleteCommit" && next.epoch == producer.epoch + 1)
     }
 
-    @Test("T8: a commit that comes again is answered again, and leaves the next transaction open")
+    @Test("T8: a retried commit succeeds and leaves the next transaction open")
     func lateCommit() throws {
         var bench = Bench()
         let producer = try bench.open()
@@ -111,7 +111,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
     }
 
     @Test(
-        "T14: a producer that has started over still hears that its last transaction is committed")
+        "T14: a reinitialized producer still learns that its last transaction committed")
     func commitAfterRenewal() throws {
         var bench = Bench()
         let producer = try bench.open()
@@ -123,7 +123,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         #expect(again == renewed)
     }
 
-    @Test("T5, E5: a second producer is answered when the first one's transaction is aborted")
+    @Test("T5, E5: a second producer initializes only after the first one's transaction aborts")
     func fencing() throws {
         var bench = Bench()
         let zombie = try bench.open()
@@ -137,7 +137,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         #expect(heir.epoch > zombie.epoch && refusals == [.producerFenced, .producerFenced])
     }
 
-    @Test("T12, E8: a transaction is aborted when its time is up, also by the next coordinator")
+    @Test("T12, E8: a transaction is aborted at its timeout, also after a failover")
     func timeout() throws {
         var bench = Bench()
         let producer = try bench.open()
@@ -150,7 +150,7 @@ private func commit(_ producer: ProducerEpoch) -> TransactionRequest {
         #expect(bench.state == "CompleteAbort" && refusal == .invalidProducerEpoch)
         let next = try bench.perform(.end(commits: false, by: producer, spareID: nil))
         #expect(next.epoch == producer.epoch + 1)
-        // It may start over, and hears the same if that answer is lost.
+        // It may reinitialize, and a retry gets the same response.
         let renewed = try bench.perform(bench.initialization(resuming: producer))
         let again = try bench.perform(bench.initialization(resuming: producer))
         #expect(renewed == again && renewed.epoch > producer.epoch)

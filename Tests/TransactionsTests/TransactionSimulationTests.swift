@@ -2,7 +2,7 @@ import SimulationSupport
 import Testing
 
 @Suite struct TransactionSimulationTests {
-    @Test("T1 to T12: each transaction counts once or not at all, in both of Kafka's forms")
+    @Test("T1 to T12: each transaction applies once or not at all, in both transaction versions")
     func transactionsAreAtomicUnderFaults() {
         let seeds = Seeds.chosen(usually: 60)
         var commits = 0

@@ -3,10 +3,9 @@
     import SimulationSupport
     import Testing
 
-    /// The simulation must notice, within a bounded number of seeds, when any rule is broken that can be switched
-    /// off.
+    /// The simulation must detect each disabled rule within a bounded number of seeds.
     @Suite struct BrokenRuleTests {
-        /// Takes a message that is late by several changes of the group, which random faults hardly ever bring about.
+        /// Needs a message delayed across several group changes, which random faults rarely produce.
         private static let rare = BrokenRule.oldReportsRelease
 
         @Test(arguments: BrokenRule.allCases.filter { $0 != rare })
@@ -17,7 +16,7 @@
             #expect(seed != nil, "\(rule) is not found")
         }
 
-        /// A is asked to give up a partition that it was given after it had sent its report.
+        /// A is asked to revoke a partition that it was assigned after it sent its report.
         @Test(arguments: [nil, rare]) func aLateReportReleasesNothing(brokenRule: BrokenRule?)
             throws
         {
@@ -32,7 +31,7 @@
             #expect(try groups.news("A")?.partitions == [0, 1])
             groups.join("C")
             try groups.confirm("A", 1, owned: [0])
-            // C may begin only once A has heard that it has to stop.
+            // C may start only after A has received the revocation.
             #expect(try groups.news("C")?.partitions == (brokenRule == nil ? [] : [1]))
         }
     }

@@ -1,6 +1,6 @@
 import Essentials
 
-/// What a group has read, as its members see it, and every rule that is broken.
+/// Tracks the groups' progress as seen by members, and records invariant violations.
 struct GroupChecker {
     struct Key: Hashable {
         var group: String
@@ -12,16 +12,16 @@ struct GroupChecker {
         var member: String
     }
 
-    /// A commit that may have been taken, or not.
+    /// A commit whose outcome may be unknown.
     private struct Attempt {
         var number: Int
         var offset: Int64?
     }
 
     private struct Progress {
-        /// Somebody is done with all records below, or was told to leave them out.
+        /// All records below were processed or deliberately skipped.
         var done: Int64 = 0
-        /// The last commit that is certain, and those after it whose outcome is not known.
+        /// The last acknowledged commit, and later ones with an unknown outcome.
         var attempts = [Attempt(number: 0, offset: nil)]
     }
 
@@ -36,7 +36,7 @@ struct GroupChecker {
 
     func done(_ key: Key) -> Int64 { progress[key]?.done ?? 0 }
 
-    /// The member was told that it is in this epoch.
+    /// Records that the member received this epoch.
     mutating func told(_ epoch: Int32, _ member: MemberKey) {
         if let known = epochs[member], epoch < known {
             fail("G3: \(member.member) was in epoch \(known), and now in \(epoch)")
@@ -44,19 +44,19 @@ struct GroupChecker {
         epochs[member] = epoch
     }
 
-    /// The group is deleted: another one of its name has nothing to do with it.
+    /// Forgets a deleted group; a new group of the same name is unrelated.
     mutating func deleted(_ group: String) {
         epochs = epochs.filter { $0.key.group != group }
     }
 
-    /// A member begins to read a partition, where the group has committed `start`.
+    /// Records that a member starts consuming a partition at the committed offset `start`.
     mutating func began(_ key: Key, at committed: Int64?, by member: String) {
         partitionsBegun += 1
         let start = Self.progress(committed)
         let known = progress[key, default: Progress()]
         if start ?? 0 > known.done {
             fail(
-                "G9: \(member) begins \(key.partition) at \(start ?? 0), and nobody was done with "
+                "G9: \(member) begins \(key.partition) at \(start ?? 0), and no member has processed "
                     + "what is after \(known.done)")
         }
         if !known.attempts.contains(where: { $0.offset == start }) {
@@ -72,7 +72,7 @@ struct GroupChecker {
         progress[key, default: Progress()].done = max(done(key), end)
     }
 
-    /// - Parameter offset: `nil` to forget what was committed.
+    /// - Parameter offset: `nil` to delete the committed offset.
     /// - Returns: the number of the attempt.
     mutating func tries(toCommit offset: Int64?, _ key: Key) -> Int {
         attemptCount += 1
@@ -81,13 +81,13 @@ struct GroupChecker {
         return attemptCount
     }
 
-    /// To have committed the first offset says no more than to have committed none.
+    /// Committing the first offset is equivalent to having no committed offset.
     private static func progress(_ committed: Int64?) -> Int64? { committed == 0 ? nil : committed }
 
-    /// An attempt was answered; not knowing the outcome is no answer.
+    /// Records the definite outcome of an attempt.
     mutating func answered(_ number: Int, _ key: Key, isAccepted: Bool) {
         if isAccepted { commitsAccepted += 1 }
-        // Somebody may have begun since, and has seen what became of it.
+        // A member may have started since and already observed the outcome.
         guard
             let place = progress[key]?.attempts.firstIndex(where: { $0.number == number })
         else { return }

@@ -2,7 +2,7 @@ import Coordination
 import Essentials
 import Groups
 
-/// Who coordinates, and what a broker does around its coordinator.
+/// Coordinator failover, and the broker's shell around its coordinator.
 extension GroupSimulation {
     private static let notCoordinator = Failure(
         .notCoordinator, "this broker does not coordinate the group; ask which one does")
@@ -27,7 +27,7 @@ extension GroupSimulation {
         for broker in brokers.indices {
             if case .loading = brokers[broker].role { brokers[broker].role = .following }
             guard let old = coordination(of: broker) else { continue }
-            // A broker goes on until it hears of it. It does not go on for longer than it can be sure of itself.
+            // The old leader keeps serving until it learns of the change or its lease expires.
             let delay = broker == next ? 0 : random(0...loadingTime)
             if delay == 0 {
                 resign(broker, old.epoch)
@@ -68,7 +68,7 @@ extension GroupSimulation {
         carryOut(output, of: coordination, at: broker)
     }
 
-    /// The broker hears that it does not lead any more.
+    /// The broker learns that it is no longer the leader.
     func resign(_ broker: Int, _ epoch: Int) {
         let old: Coordination
         switch brokers[broker].role {
@@ -100,7 +100,7 @@ extension GroupSimulation {
     func step(_ input: GroupInput, at broker: Int) {
         guard let coordination = coordination(of: broker) else { return }
         let (time, wallClock) = clocks(of: broker)
-        note("broker \(broker) is told \(input)")
+        note("broker \(broker) receives \(input)")
         let output = coordination.groups.step(input, now: time, wallClock: wallClock)
         carryOut(output, of: coordination, at: broker)
     }
@@ -182,7 +182,7 @@ extension GroupSimulation {
         }
     }
 
-    // MARK: Calls
+    // MARK: Requests
 
     private func refusal(by broker: Int) -> Failure {
         if case .loading = brokers[broker].role { return Self.isLoading }
@@ -230,7 +230,7 @@ extension GroupSimulation {
         case .classicSync(let request): step(.classicSync(request, call), at: broker)
         case .classicHeartbeat(let id): step(.classicHeartbeat(id, call), at: broker)
         case .fetchOffsets(let group):
-            // What is committed here may not be committed in the log yet.
+            // The coordinator's offsets may not be committed in the log yet.
             coordination.held.append(
                 Coordination.Held(
                     end: coordination.end, offsets: (call, coordination.groups.offsets(of: group))))

@@ -1,9 +1,9 @@
 import Essentials
 import Groups
 
-/// What goes wrong.
+/// Fault injection.
 extension GroupSimulation {
-    /// A broker that stands still loses its leaderships after so long; a client tries another one before.
+    /// A paused broker loses its leaderships after this long; clients try another broker earlier.
     static let brokerSession = Duration.milliseconds(1_600)
 
     func injectFault() {
@@ -78,7 +78,7 @@ extension GroupSimulation {
         }
     }
 
-    /// Ends all faults, and everybody comes back.
+    /// Heals all faults and restarts every process.
     func heal() {
         note("all faults end")
         isFaulty = false

@@ -1,12 +1,12 @@
 import Essentials
 import Groups
 
-/// What no single client can see.
+/// Checks of invariants that span clients.
 extension GroupSimulation {
-    /// G1: nobody else may still read what the client begins to read.
+    /// G1: no other client may still be consuming a partition that this client starts to consume.
     func checkOwner(_ client: SimulatedClient, of partition: TopicPartition) {
         for other in clients where other !== client && other.group == client.group {
-            // Who gives up partitions at once has said that others need not wait until it has heard of it.
+            // A member that revokes immediately has agreed that others need not wait for it.
             if other.reads(partition), !other.releasesAtOnce, !client.releasesAtOnce {
                 checker.fail("G1: \(client.member) and \(other.member) have \(partition)")
             }
@@ -18,7 +18,7 @@ extension GroupSimulation {
         }
     }
 
-    /// G4: what somebody else had already, when the commit was sent, was not the client's to commit.
+    /// G4: a commit must fail for a partition that another member already owned when it was sent.
     func checkCommit(
         of client: SimulatedClient, _ partition: TopicPartition, sentAt: MonotonicTime
     ) {
@@ -32,7 +32,7 @@ extension GroupSimulation {
         }
     }
 
-    /// G4: someone from outside commits only while the group has no members.
+    /// G4: a non-member can commit only while the group is empty.
     func checkOutsider(_ group: String, sentAt: MonotonicTime) {
         for client in clients where client.group == group {
             if let owned = client.holdings.first(where: {
@@ -43,9 +43,9 @@ extension GroupSimulation {
         }
     }
 
-    // MARK: The end
+    // MARK: Convergence
 
-    /// Sees whether all groups are stable and have read everything.
+    /// Checks whether all groups are stable and have consumed everything.
     func judge() {
         trouble = findTrouble() ?? ""
         isConverged = trouble.isEmpty
@@ -53,7 +53,7 @@ extension GroupSimulation {
 
     private func findTrouble() -> String? {
         guard case .coordinating(let coordination) = brokers[leader].role else {
-            return "nobody coordinates"
+            return "there is no coordinator"
         }
         for group in Set(clients.map(\.group)).sorted() {
             let members = clients.filter { $0.group == group }

@@ -1,7 +1,7 @@
 import Essentials
 import Groups
 
-/// Connections between clients and brokers: in each direction everything arrives in order, late, or not at all.
+/// Connections between clients and brokers, which may delay or drop messages but never reorder them.
 extension GroupSimulation {
     struct Route: Hashable {
         var client: Int
@@ -17,16 +17,16 @@ extension GroupSimulation {
         var isOpenAtBroker = true
         var lastArrivalAtBroker = MonotonicTime.zero
         var lastArrivalAtClient = MonotonicTime.zero
-        /// When the broker heard of the client last.
+        /// The broker's last contact with the client.
         var lastHeard = MonotonicTime.zero
-        /// The member whose stream is open here, and the silence after which the broker ends the connection.
+        /// The member whose stream is open here, and the idle timeout of the connection.
         var stream: MemberStream?
         var patience = Duration.zero
 
         var route: Route { Route(client: client, broker: broker) }
     }
 
-    /// Opens a connection to the broker that the client takes for the coordinator.
+    /// Connects to the broker that the client believes to be the coordinator.
     func connect(_ client: SimulatedClient) -> Int {
         let broker = isFaulty && chance(0.1) ? random(0...brokers.count - 1) : leader
         links.append(
@@ -57,9 +57,7 @@ extension GroupSimulation {
             ? .milliseconds(random(5...900)) : .microseconds(random(100...2_000))
     }
 
-    /// The client closes the connection.
-    ///
-    /// What it has sent before may still arrive, however late.
+    /// The client closes the connection; messages already sent may still arrive at any time.
     func close(_ link: Int) {
         guard links[link].isOpenAtClient else { return }
         links[link].isOpenAtClient = false
@@ -70,12 +68,12 @@ extension GroupSimulation {
         if clients[links[link].client].hasStream {
             send(.end, on: link)
         } else {
-            // Nothing in Kafka's protocol tells a commit that was under way on an old connection from a newer one.
+            // Kafka's protocol cannot distinguish a commit in flight on an old connection from a newer one.
             links[link].isOpenAtBroker = false
         }
     }
 
-    /// Something between the two ends the connection, and tells both.
+    /// The network resets the connection, and both sides notice.
     func breakOff(_ link: Int) {
         guard links[link].isOpenAtClient else { return }
         links[link].isOpenAtClient = false
@@ -89,7 +87,7 @@ extension GroupSimulation {
     func arriveAtBroker(_ link: Int, _ request: GroupRequest) {
         let broker = links[link].broker
         guard brokers[broker].isUp, brokers[broker].run == links[link].brokerRun else {
-            // Nobody is there, which the machine says itself.
+            // No process is listening, so the connection is refused.
             if links[link].isOpenAtClient { reply(.end, on: link) }
             return
         }
@@ -118,12 +116,12 @@ extension GroupSimulation {
         }
     }
 
-    /// A broker ends the connection of a member of which it hears nothing, not even the answers to its PINGs.
+    /// The broker closes the connection of a member that does not even acknowledge PINGs.
     func lookForSilence(_ link: Int) {
         guard links[link].isOpenAtBroker, links[link].stream != nil else { return }
         let end = links[link].lastHeard + links[link].patience
         guard now >= end else { return schedule(.lookForSilence(link: link), at: end) }
-        note("broker \(links[link].broker) hears nothing of client \(links[link].client)")
+        note("broker \(links[link].broker) times out client \(links[link].client)")
         links[link].isOpenAtBroker = false
         endStream(of: link, isGone: false)
         reply(.end, on: link)

@@ -1,7 +1,7 @@
 import Essentials
 
 extension GroupSimulation {
-    /// What the seed decides before anything runs.
+    /// The parameters of a run, derived from the seed.
     struct Plan {
         var clientCount: Int
         var groupCount: Int
@@ -9,7 +9,7 @@ extension GroupSimulation {
         var sessionTimeout: Duration
         var rebalanceTimeout: Duration
         var meanTimeBetweenFaults: Duration
-        /// How often messages and commits take long.
+        /// How often messages and commits are slow.
         var delayRate: Double
         var slowHandlerRate: Double
         /// How many of the clients speak Kafka's classic protocol.
@@ -32,7 +32,7 @@ extension GroupSimulation {
             faultTime = .seconds(Int.random(in: 8...25, using: &generator))
         }
 
-        /// After the last fault: sessions and rebalances that are under way may have to run out, one after the other.
+        /// The time after the last fault, in which sessions and rebalances may have to time out in sequence.
         var timeToSettle: Duration { sessionTimeout * 3 + rebalanceTimeout * 3 + .seconds(10) }
     }
 }

@@ -2,7 +2,7 @@ import Coordination
 import Essentials
 import Groups
 
-/// Topics, their records, and people who change what a group has committed.
+/// Topics, their records, and operators who alter committed offsets.
 extension GroupSimulation {
     enum OutsiderCall {
         case reset(GroupChecker.Key, attempt: Int, sentAt: MonotonicTime)
@@ -56,7 +56,7 @@ extension GroupSimulation {
         schedule(.produce, after: .milliseconds(random(10...200)))
     }
 
-    // MARK: People outside the groups
+    // MARK: Operators
 
     func callFromOutside() {
         guard isFaulty else { return }
@@ -72,7 +72,7 @@ extension GroupSimulation {
         if chance(0.7) {
             let offset = Int64(random(0...Int(highWatermarks[partition] ?? 0)))
             let attempt = checker.tries(toCommit: offset, key)
-            // Whoever sets an offset may leave out records.
+            // Resetting an offset may skip records.
             checker.finished(key, upTo: offset)
             outsiderCalls[call] = .reset(key, attempt: attempt, sentAt: now)
             let entry = OffsetCommitRequest.Entry(partition: partition, offset: Offset(offset))

@@ -3,16 +3,15 @@ import Essentials
 import Groups
 import SimulationSupport
 
-/// Brokers that take over the coordination of some groups from each other, the members of these groups, and all
-/// that can go wrong between them, which follows from one seed.
+/// A deterministic simulation of groups, their members and coordinator failovers under faults.
 ///
-/// First comes a time of faults; then everything is healed, and the groups must become stable and read all there
-/// is. What members see is checked with every event.
+/// After a period of faults everything is healed, and the groups must become stable and consume all records. The
+/// members' observations are checked after every event.
 final class GroupSimulation {
     indirect enum Event {
         case arriveAtBroker(link: Int, GroupRequest)
         case arriveAtClient(link: Int, GroupReply)
-        /// Nothing may have been heard of a client for too long.
+        /// A client's idle timeout may have expired.
         case lookForSilence(link: Int)
         case act(client: Int, run: Int)
         case startClient(Int)
@@ -50,14 +49,14 @@ final class GroupSimulation {
 
     var clients: [SimulatedClient] = []
     var links: [Link] = []
-    /// Until when nothing gets through from a client to a broker, and back.
+    /// Until when each direction between a client and a broker is partitioned.
     var blockedToBroker: [Route: MonotonicTime] = [:]
     var blockedToClient: [Route: MonotonicTime] = [:]
 
-    /// Every state that the topics had.
+    /// Every version of the topic metadata.
     var topics = [SimulatedTopics()]
     var highWatermarks: [TopicPartition: Int64] = [:]
-    /// What someone outside the groups asked for.
+    /// The requests of operators.
     var outsiderCalls: [CallNumber: OutsiderCall] = [:]
     var callCount: UInt64 = 0
 
@@ -74,7 +73,7 @@ final class GroupSimulation {
             settings.brokenRule = brokenRule
         #endif
         for broker in brokers.indices {
-            // The clocks of two machines have nothing to do with each other.
+            // The monotonic clocks of different machines are unrelated.
             brokers[broker].clockLead = .seconds(Int.random(in: 0...1_000, using: &self.generator))
         }
         for number in 0..<plan.topicCount { makeTopic("topic-\(number)") }
@@ -84,7 +83,7 @@ final class GroupSimulation {
         }
     }
 
-    /// Runs to the end, or to the first violation, and returns what was violated.
+    /// Runs to the end or to the first violation, and returns the violations.
     func run() -> [String] {
         schedule(.elect, after: .zero)
         for client in clients.indices {
@@ -149,7 +148,7 @@ final class GroupSimulation {
         }
     }
 
-    /// Until when the process stands still that the event is for.
+    /// Until when the event's target process is paused.
     private func pauseEnd(for event: Event) -> MonotonicTime? {
         switch event {
         case .arriveAtBroker(let link, _), .lookForSilence(let link):
@@ -164,7 +163,7 @@ final class GroupSimulation {
         }
     }
 
-    // MARK: Chances
+    // MARK: Randomness
 
     func schedule(_ event: Event, after delay: Duration) { queue.add(event, at: now + delay) }
     func schedule(_ event: Event, at time: MonotonicTime) { queue.add(event, at: time) }

@@ -2,7 +2,7 @@ import Coordination
 import Essentials
 import Groups
 
-/// One partition of `__consumer_offsets`, as its replicas agree on it.
+/// One replicated partition of `__consumer_offsets`.
 struct OffsetsLog {
     /// Rises with each new leader.
     private(set) var epoch = 0
@@ -16,16 +16,16 @@ struct OffsetsLog {
 
     mutating func commit(upTo end: Int) { highWatermark = max(highWatermark, end) }
 
-    /// A new leader has all that is committed, and the first few of the batches that are not.
+    /// A new leader has all committed batches, and a prefix of the uncommitted ones.
     mutating func elect(survivors: Int) {
         epoch += 1
         batches.removeSubrange((highWatermark + survivors)...)
         highWatermark = batches.count
     }
 
-    /// All committed records, as they are read from the disk.
+    /// Returns all committed records, as read from disk.
     ///
-    /// - Parameter compacted: of the batches below, only the newest record of each key is left.
+    /// - Parameter compacted: below this batch, only the latest record of each key remains.
     func read(compacted: Int) throws -> [GroupRecord] {
         let records = batches[..<highWatermark].enumerated().flatMap { place, batch in
             batch.map { (place: place, encoded: $0.encoded()) }

@@ -6,33 +6,33 @@ import Groups
 struct SimulatedBroker {
     enum Role {
         case following
-        /// Reads the log, to coordinate in this epoch of it.
+        /// Loading the log, to coordinate in this leader epoch.
         case loading(epoch: Int)
         case coordinating(Coordination)
-        /// Another broker may have taken over: nothing is answered until it is certain.
+        /// Another broker may have taken over, so responses are withheld until that is known.
         case deposed(Coordination)
     }
 
     var role = Role.following
     var isUp = true
-    /// Counts its processes.
+    /// Incremented on each restart.
     var run = 0
     var pausedUntil = MonotonicTime.zero
-    /// The newest state of the topics that it has heard of.
+    /// The latest version of the topic metadata that it has seen.
     var metadataVersion = 0
-    /// How far its clock is before that of the simulation.
+    /// The offset of its monotonic clock from the simulation's.
     var clockLead = Duration.zero
-    /// The same for its time of day, in milliseconds; it may be set.
+    /// The offset of its wall clock, in milliseconds, which may jump.
     var wallClockLead: Int64 = 0
 }
 
-/// What a broker keeps around a `GroupCoordinator`: answers and events wait until what they tell is committed.
+/// The shell around a `GroupCoordinator`, which withholds responses and events until their records are committed.
 final class Coordination {
     struct Held {
-        /// All batches below have to be committed before.
+        /// All batches below must be committed first.
         var end: Int
         var output = GroupOutput()
-        /// The answer to someone who asked for offsets.
+        /// The response to an offset fetch.
         var offsets: (call: CallNumber, offsets: [CommittedOffset])?
     }
 

@@ -2,15 +2,14 @@ import Essentials
 
 @testable import Groups
 
-/// How a member of Kafka's classic protocol keeps up with its group: whenever something changes it gives up all
-/// that it has, joins again, and syncs to hear what it gets. One of the members is the leader, and shares out.
+/// A classic member with eager rebalancing: on any change it revokes everything, rejoins and syncs.
 extension SimulatedClient {
     /// Where the member is in a generation.
     enum Round {
         case outside
         case joining(call: Int, sentAt: MonotonicTime)
         case syncing(call: Int, sentAt: MonotonicTime, generation: Int32)
-        /// It reads; `isOver` once it has heard that all are to join again.
+        /// Consuming; `isOver` once it has learned of a rebalance.
         case reading(isOver: Bool)
     }
 
@@ -21,7 +20,7 @@ extension SimulatedClient {
             guard now >= retryAt, leavesBy == nil else { return }
             join(on: link)
         case .joining(_, let sentAt), .syncing(_, let sentAt, _):
-            // Others may take all their time.
+            // Other members may use their whole rebalance timeout.
             let patience = max(simulation.plan.rebalanceTimeout, sessionTimeout) + .seconds(2)
             if now > sentAt + patience { giveUpLink() }
         case .reading(let isOver):
@@ -30,7 +29,7 @@ extension SimulatedClient {
             } else if !isOver,
                 joinedNames != subscribedNames || sharedVersion ?? topicsVersion != topicsVersion
             {
-                // There are other topics to subscribe to, or the leader sees that there are other partitions.
+                // The subscribed topics changed, or the leader sees different partitions.
                 endRound(contact: now)
             } else if report == nil, now >= lastReport + .milliseconds(300) {
                 let call = nextCall()
@@ -47,9 +46,9 @@ extension SimulatedClient {
         pattern.isEmpty ? topicNames : knownTopics.topics.keys.sorted()
     }
 
-    /// Hears of other topics, before or after the coordinator does.
+    /// Refreshes the topic metadata, before or after the coordinator does.
     ///
-    /// A client that knows topics by their names goes on with one that is made again.
+    /// A client that identifies topics by name keeps consuming a recreated topic.
     private func learnTopics() {
         guard topicsVersion < simulation.topics.count - 1, simulation.chance(0.2) else { return }
         topicsVersion = simulation.topics.count - 1
@@ -89,14 +88,14 @@ extension SimulatedClient {
         simulation.send(.call(call, .classicJoin(request)), on: link)
     }
 
-    /// All are to join again.
+    /// Handles the start of a rebalance.
     func endRound(contact: MonotonicTime) {
         guard case .reading(isOver: false) = round else { return }
         round = .reading(isOver: true)
         take([], contact: contact)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func receive(_ call: Int, _ result: Result<GroupWorkDone, Failure>) {
         switch round {
@@ -121,14 +120,14 @@ extension SimulatedClient {
             sharedVersion = nil
             var request = ClassicSync(id: classicID(joined.generation))
             if joined.leader == member {
-                // Who leaves the partitions as they are does not know for which topics they were shared out.
+                // A leader that skips the assignment does not know which topics it was computed for.
                 sharedVersion = joined.skipsAssignment ? -1 : topicsVersion
                 if !joined.skipsAssignment { request.assignments = shareOut(to: joined.members) }
             }
             let call = nextCall()
             round = .syncing(call: call, sentAt: now, generation: joined.generation)
             simulation.send(.call(call, .classicSync(request)), on: link)
-        case .success: simulation.checker.fail("a join gets another answer")
+        case .success: simulation.checker.fail("a join got an unexpected response")
         }
     }
 
@@ -156,7 +155,7 @@ extension SimulatedClient {
         case .failure(let failure): refused(failure)
         case .success(.groups(.classicSynced(let synced))):
             leaseEnd = sentAt + sessionTimeout
-            // It took so long that the member may be out already.
+            // The response took so long that the session may have expired.
             guard isLeaseValid else { return }
             round = .reading(isOver: false)
             epoch = generation
@@ -167,7 +166,7 @@ extension SimulatedClient {
             } catch {
                 simulation.checker.fail("an assignment can't be read: \(error)")
             }
-        case .success: simulation.checker.fail("a sync gets another answer")
+        case .success: simulation.checker.fail("a sync got an unexpected response")
         }
     }
 

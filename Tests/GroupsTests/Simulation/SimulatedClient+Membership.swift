@@ -1,7 +1,7 @@
 import Essentials
 import Groups
 
-/// What a client says to its coordinator, and what it makes of the answers.
+/// A client's requests to its coordinator, and its handling of the responses.
 extension SimulatedClient {
     func speak(on link: Int) {
         switch kind {
@@ -14,7 +14,7 @@ extension SimulatedClient {
             }
         }
         guard self.link == link else { return }
-        // An answer that does not come may be on a connection that is dead.
+        // A missing response may mean that the connection is dead.
         let oldest = [report?.sentAt, commit?.sentAt].compactMap(\.self).min() ?? now
         guard now < oldest + .milliseconds(1_500) else { return giveUpLink() }
         guard epoch > 0 else { return }
@@ -27,7 +27,7 @@ extension SimulatedClient {
     }
 
     private func keepStream(on link: Int) {
-        // Long before the lease is over, another connection is tried.
+        // Try another connection well before the lease expires.
         guard now < max(lastContact, connectedAt) + sessionTimeout / 2 else { return giveUpLink() }
         if now >= lastPing + .milliseconds(300) {
             lastPing = now
@@ -65,11 +65,11 @@ extension SimulatedClient {
         simulation.send(.call(call, .heartbeat(heartbeat(isComplete: isComplete))), on: link)
     }
 
-    /// How a member says that it leaves.
+    /// The member's leave request.
     func farewell() -> GroupWork {
         guard !hasStream else { return .leave(group: group, member: member) }
         var heartbeat = heartbeat(isComplete: false)
-        // One with an instance id may only start again.
+        // A static member may only be restarting.
         heartbeat.epoch =
             instance != nil && simulation.chance(0.7)
             ? MemberHeartbeat.leavingForAWhile : MemberHeartbeat.leaving
@@ -95,7 +95,7 @@ extension SimulatedClient {
         simulation.send(.call(call, .commit(request)), on: link)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func receive(_ reply: GroupReply) {
         checkLease()
@@ -131,7 +131,7 @@ extension SimulatedClient {
         enter(assignment.epoch)
         if isInDoubt {
             isInDoubt = false
-            // What the member had and is not here may have gone to others at once.
+            // Partitions missing from the assignment may have been reassigned immediately.
             let left = Set(assignment.partitions.map(\.partition))
             holdings = holdings.filter { left.contains($0.key) }
             owesReport = true
@@ -160,9 +160,9 @@ extension SimulatedClient {
             guard isLeaseValid else { return startOver() }
             enter(answer.epoch)
             if let assignment = answer.assignment { take(assignment, contact: report.sentAt) }
-        case .success: simulation.checker.fail("a heartbeat gets another answer")
+        case .success: simulation.checker.fail("a heartbeat got an unexpected response")
         }
-        // What has changed since has to be said again.
+        // Changes since then must be sent again.
         owesReport =
             report.epoch != epoch || report.owned != holdings.keys.sorted()
             || holdings.values.contains { $0.dropAt != nil }
@@ -174,7 +174,7 @@ extension SimulatedClient {
         self.commit = nil
         switch result {
         case .failure(let failure):
-            // A coordinator that resigns does not know what becomes of its last records.
+            // A resigning coordinator does not know the outcome of its last records.
             if failure.code != .notCoordinator {
                 for entry in commit.entries {
                     simulation.checker.answered(
@@ -190,7 +190,7 @@ extension SimulatedClient {
                 simulation.checkCommit(of: self, entry.partition, sentAt: commit.sentAt)
                 holdings[entry.partition]?.committed = entry.offset
             }
-        case .success: simulation.checker.fail("a commit gets another answer")
+        case .success: simulation.checker.fail("a commit got an unexpected response")
         }
     }
 
@@ -199,7 +199,7 @@ extension SimulatedClient {
         self.fetch = nil
         guard case .success(.offsets(let offsets)) = result else { return }
         for partition in holdings.keys.sorted() {
-            // Where a partition came later, its last owner may have committed later, too.
+            // For a partition assigned later, the previous owner may also have committed later.
             guard let holding = holdings[partition], holding.position == nil,
                 holding.since < fetch.sentAt
             else { continue }
@@ -216,7 +216,7 @@ extension SimulatedClient {
             if isClassic { member = "" }
         case .rebalanceInProgress: endRound(contact: lastContact)
         case .notCoordinator: leaveLink()
-        // It helps to wait: for the coordinator, for a newer epoch, or for the end of an instance's session.
+        // Retriable: wait for the coordinator, a newer epoch, or the expiry of an instance's session.
         case .coordinatorLoadInProgress, .staleMemberEpoch, .unreleasedInstanceID: break
         default: simulation.checker.fail("\(member) gets \(failure)")
         }

@@ -2,29 +2,29 @@ import Essentials
 
 @testable import Groups
 
-/// A process that reads as a member of a group.
+/// A consumer process in a group.
 ///
-/// It works on records, commits what it is done with, gives up partitions when it is told to, and stops when its
-/// lease is over: one session timeout after it last sent something that was answered.
+/// It processes records, commits them, revokes partitions on request, and stops when its lease expires: one session
+/// timeout after sending the last request that got a response.
 final class SimulatedClient {
     enum Kind {
-        /// As the client library does it: a stream keeps the member in its group, and brings its partitions.
+        /// Like the client library: a stream keeps the member alive and delivers its assignment.
         case stream(releasesAtOnce: Bool)
-        /// As Kafka's clients do it since KIP-848.
+        /// Like Kafka's clients since KIP-848.
         case heartbeats
-        /// As they did it before.
+        /// Like Kafka's clients with the classic protocol.
         case classic
     }
 
     /// A partition that the member may read.
     struct Holding {
-        /// `nil` until the member knows where the group goes on.
+        /// `nil` until the member knows the committed offset.
         var position: Int64?
         var committed: Int64?
         var since: MonotonicTime
-        /// The records at hand: the offset after them, and when the handler is done.
+        /// The records being processed: their end offset, and when the handler finishes.
         var batch: (end: Int64, doneAt: MonotonicTime)?
-        /// Set when it is to be given up: no new records are begun, and the last ones are dropped at that time.
+        /// Set during revocation: no new records are started, and the current ones are dropped at this time.
         var dropAt: MonotonicTime?
     }
 
@@ -34,7 +34,7 @@ final class SimulatedClient {
         var entries: [(partition: TopicPartition, offset: Int64, attempt: Int)]
     }
 
-    /// A heartbeat of a member without a stream, or what one with a stream says of its partitions.
+    /// A heartbeat, or a streaming member's report of its partitions.
     struct Report {
         var call: Int
         var sentAt: MonotonicTime
@@ -45,16 +45,16 @@ final class SimulatedClient {
     let number: Int
     let group: String
     let kind: Kind
-    /// Stays when the process starts again.
+    /// Survives a restart.
     let instance: String?
     let topicNames: [String]
     let pattern: String
     unowned let simulation: GroupSimulation
 
-    /// Counts its processes.
+    /// Incremented on each restart.
     var run = 0
     var isRunning = false
-    /// Set when the process is to end in good order, by that time.
+    /// The deadline of a graceful shutdown in progress.
     var leavesBy: MonotonicTime?
     var pausedUntil = MonotonicTime.zero
     var member = ""
@@ -62,33 +62,32 @@ final class SimulatedClient {
     var epoch: Int32 = 0
     var holdings: [TopicPartition: Holding] = [:]
     var leaseEnd = MonotonicTime.zero
-    /// When the coordinator may take away everything, because it has not heard that partitions are given up.
+    /// When the coordinator may fence the member for not confirming a revocation.
     var surrenderEnd = MonotonicTime.distantFuture
-    /// The stream ended without a word, so that the coordinator may take the member for dead: nothing is begun
-    /// until it is known.
+    /// The stream ended without a status, so the member may have been removed; no records are started meanwhile.
     var isInDoubt = false
 
     var link: Int?
     var retryAt = MonotonicTime.zero
     var stream = Stream.closed
     var round = Round.outside
-    /// The newest state of the topics that a member of a classic group has heard of.
+    /// The latest version of the topic metadata that a classic member has seen.
     var topicsVersion = 0
-    /// The one for which this member, as the leader of such a group, shared out partitions.
+    /// The version for which this member, as the leader, computed the assignment.
     var sharedVersion: Int?
-    /// What it has joined for, and what it was told then.
+    /// What it joined with, and the response to that join.
     var joinedNames: [String] = []
     var told: [ConsumerProtocol.Partitions] = []
     var lastPing = MonotonicTime.zero
     var connectedAt = MonotonicTime.zero
-    /// When the newest message was sent that was answered.
+    /// The send time of the latest request that got a response.
     var lastContact = MonotonicTime.zero
     var commit: Commit?
     var report: Report?
     var lastReport = MonotonicTime.zero
     var lastCommit = MonotonicTime.zero
     var fetch: (call: Int, sentAt: MonotonicTime)?
-    /// The coordinator has to hear what the member has.
+    /// Whether the member must report its partitions.
     var owesReport = false
     private var callCount = 0
 
@@ -109,7 +108,7 @@ final class SimulatedClient {
             case 6: .stream(releasesAtOnce: true)
             default: .heartbeats
             }
-        // Of two processes with one instance id the older one is put out, if they are classic: for ever in turn.
+        // Two classic processes with one instance id would fence each other forever.
         let shared = if case .classic = kind { "classic-\(number)" } else { "\(number / 2)" }
         instance = simulation.chance(0.3) ? "instance-\(shared)" : nil
         pattern = simulation.chance(0.3) ? "topic-[0-9]" : ""
@@ -134,7 +133,7 @@ final class SimulatedClient {
         GroupChecker.Key(group: group, partition: partition)
     }
 
-    /// Whether the client may begin records of the partition now.
+    /// Whether the client may start processing records of the partition now.
     func reads(_ partition: TopicPartition) -> Bool {
         guard isRunning, !isInDoubt, isLeaseValid, let holding = holdings[partition] else {
             return false
@@ -149,7 +148,7 @@ final class SimulatedClient {
         return callCount
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     func start() {
         run += 1
@@ -162,7 +161,7 @@ final class SimulatedClient {
         simulation.note("client \(number) starts as \(member), \(kind) \(instance ?? "")")
     }
 
-    /// What the client does every now and then.
+    /// The client's periodic work.
     func act() {
         checkLease()
         if link == nil, now >= retryAt {
@@ -183,7 +182,7 @@ final class SimulatedClient {
         }
     }
 
-    /// The client is not a member any more, and joins anew.
+    /// The client has lost its membership and rejoins.
     func startOver() {
         leaveLink()
         forgetGroup()
@@ -209,7 +208,7 @@ final class SimulatedClient {
         round = .outside
     }
 
-    /// The connection is over, and nobody has said why.
+    /// The connection ended without a status.
     func lostLink() {
         simulation.note("client \(number) has lost its connection")
         if stream != .closed, epoch > 0 { isInDoubt = true }
@@ -217,16 +216,16 @@ final class SimulatedClient {
         retryAt = now + .milliseconds(simulation.random(0...200))
     }
 
-    /// Nothing is heard on the connection any more.
+    /// The connection has gone silent.
     ///
-    /// The coordinator may hear of its end, and take the member for dead.
+    /// The coordinator may see it close and consider the member dead.
     func giveUpLink() {
         guard let link else { return }
         lostLink()
         simulation.close(link)
     }
 
-    /// Closes a connection whose other end has said why it is of no more use: the lease goes on.
+    /// Closes a connection after an error response; the lease stays valid.
     func leaveLink() {
         guard let link else { return }
         forgetLink()
@@ -284,7 +283,7 @@ final class SimulatedClient {
         simulation.topics.last?.topic(partition.topic) != nil
     }
 
-    /// Lets partitions go that are not the member's any more, once it is done with them.
+    /// Releases revoked partitions once their records are processed.
     private func giveUpPartitions() {
         for partition in holdings.keys.sorted() {
             guard let holding = holdings[partition], let dropAt = holding.dropAt ?? leavesBy else {
@@ -297,10 +296,10 @@ final class SimulatedClient {
         }
     }
 
-    /// Takes over what the coordinator says that the member may read.
+    /// Applies an assignment from the coordinator.
     ///
-    /// - Parameter contact: when the member certainly had not heard of it, and the coordinator may have begun to
-    ///   wait: what it says may have lain in a socket for long.
+    /// - Parameter contact: the earliest time at which the coordinator may have started the rebalance timeout, since
+    ///   the assignment may have been delayed in a socket.
     func take(_ partitions: [TopicPartition], contact: MonotonicTime) {
         let wanted = Set(partitions)
         let patience = max(simulation.plan.rebalanceTimeout, sessionTimeout)
@@ -325,7 +324,7 @@ final class SimulatedClient {
     }
 
     func begin(_ partition: TopicPartition, at committed: Int64?) {
-        // What was committed for a deleted topic is gone.
+        // The offsets of a deleted topic are gone.
         if isKnown(partition) {
             simulation.checker.began(key(partition), at: committed, by: member)
         }

@@ -1,12 +1,12 @@
 import Essentials
 import Groups
 
-/// The topics as some broker knows them.
+/// One version of the topic metadata.
 struct SimulatedTopics: GroupTopics {
     private(set) var topics: [String: GroupTopic] = [:]
     private var deleted: Set<TopicID> = []
 
-    /// Makes a topic, or gives it more partitions.
+    /// Creates a topic, or adds partitions to it.
     mutating func set(_ name: String, partitionCount: Int, id: TopicID) {
         topics[name] = GroupTopic(id: id, name: name, partitionCount: partitionCount)
     }

@@ -4,7 +4,7 @@ import Testing
 
 /// Whole groups under faults.
 @Suite struct SimulationTests {
-    /// G1 to G9, with coordinators that take over from each other and all kinds of members.
+    /// G1 to G9, with coordinator failovers and all kinds of members.
     @Test(arguments: Seeds.halves(usually: 60))
     func groupsAreSafeUnderFaultsAndHeal(seeds: Range<UInt64>) {
         for seed in seeds {
