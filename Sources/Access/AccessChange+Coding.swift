@@ -6,7 +6,7 @@ extension AccessChange {
     /// The salt key is stored as a credential with this mechanism and no user.
     private static let saltKeyMechanism = "salt-key"
 
-    /// - Throws: `INVALID_REQUEST` for a name that stands for nothing.
+    /// - Throws: `INVALID_REQUEST` for an unknown name or an invalid value.
     package init(_ wire: WireAccessChange) throws(Failure) {
         switch wire.kind {
         case .addRule(let rule)?: self = .rule(try AccessRule(rule), exists: true)
@@ -23,12 +23,12 @@ extension AccessChange {
         case .roles(let wire)?: self = .roles(user: wire.user, wire.roles)
         case .quota(let wire)?:
             guard wire.perSecond >= 0 else {
-                throw Failure(.invalidRequest, "a quota is 1 or more; 0 removes it")
+                throw Failure(.invalidRequest, "a quota must be positive, or 0 to remove it")
             }
             self = .quota(
                 QuotaKey(try QuotaKind(name: wire.name), user: wire.user, clientID: wire.clientID),
                 perSecond: wire.perSecond == 0 ? nil : wire.perSecond)
-        case nil: throw Failure(.invalidRequest, "a change is empty, or of a later release")
+        case nil: throw Failure(.invalidRequest, "a change is empty or needs a later release")
         }
     }
 
@@ -84,7 +84,7 @@ extension AccessRule {
 }
 
 extension WireDescribeAccessResponse {
-    /// All of the image but salts and keys.
+    /// Describes the image without its salts and keys.
     package init(_ image: AccessImage) {
         self.init()
         for change in image.changes {

@@ -1,6 +1,6 @@
 package import Essentials
 
-/// One change of an `AccessImage`; it says how things are to be, so that it may be repeated.
+/// An idempotent change to an `AccessImage`.
 package enum AccessChange: Equatable, Sendable {
     case rule(AccessRule, exists: Bool)
     case credential(user: String, ScramMechanism, ScramCredential?)
@@ -9,7 +9,7 @@ package enum AccessChange: Equatable, Sendable {
     /// See `AccessImage.saltKey`; only the controller makes this change.
     case saltKey([UInt8])
 
-    /// Checks what an operator asks for.
+    /// Validates a change that an operator requests.
     ///
     /// - Throws: `INVALID_REQUEST` or `UNACCEPTABLE_CREDENTIAL`.
     package func validate() throws(Failure) {
@@ -17,7 +17,8 @@ package enum AccessChange: Equatable, Sendable {
         case .rule(let rule, _):
             let name = ["User:", "Role:"].compactMap(rule.principal.removingBytes).first
             guard let name else {
-                throw Failure(.invalidRequest, "a principal is written User:NAME or Role:NAME")
+                throw Failure(
+                    .invalidRequest, "a principal must have the form User:NAME or Role:NAME")
             }
             try Self.check(name, "a principal's name")
             try Self.check(rule.scope.resource.name, "a resource's name")
@@ -38,7 +39,7 @@ package enum AccessChange: Equatable, Sendable {
         case .roles(let user, let roles):
             try Self.check(user: user)
             guard roles.count <= 32 else {
-                throw Failure(.invalidRequest, "a user has 32 roles at most")
+                throw Failure(.invalidRequest, "a user may have at most 32 roles")
             }
             for role in roles { try Self.check(role, "a role's name") }
         case .quota(let key, _):
@@ -51,7 +52,7 @@ package enum AccessChange: Equatable, Sendable {
     private static func check(user: String) throws(Failure) {
         try check(user, "a user's name")
         guard Principal(name: user).isOrdinary else {
-            throw Failure(.invalidRequest, "'\(user)' has a meaning in rules; choose another name")
+            throw Failure(.invalidRequest, "'\(user)' is a reserved user name; choose another name")
         }
     }
 
@@ -66,7 +67,9 @@ package enum AccessChange: Equatable, Sendable {
 }
 
 extension AccessChange: CustomStringConvertible {
-    /// For logs and dumps: it tells nothing of a password.
+    /// A description for logs and dumps, without secrets.
+    ///
+    /// It is part of `MetadataImage.contentHash`, so the wording must be the same in all releases.
     package var description: String {
         switch self {
         case .rule(let rule, let exists): "acl \(exists ? "add" : "delete") \(rule.arguments)"

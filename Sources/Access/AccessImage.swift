@@ -1,23 +1,23 @@
 internal import Essentials
 internal import HashTreeCollections
 
-/// The part of the cluster's metadata that says who the users are, what they may do, and how much of it.
+/// The part of the cluster's metadata with users, ACLs and quotas.
 package struct AccessImage: Equatable, Sendable {
     package private(set) var rules = AccessRules()
     /// No entry is empty.
     package private(set) var credentials = UserMap<[ScramMechanism: ScramCredential]>()
-    /// How many credentials have each shape; those made up for unknown users imitate them.
+    /// How many credentials have each shape; the decoys for unknown users imitate them.
     package private(set) var credentialShapes: [ScramCredential.Shape: Int] = [:]
     /// The secret from which the salts of unknown users are derived; `nil` until the controller has stored one.
     package private(set) var saltKey: [UInt8]?
     package private(set) var roles = UserMap<[String]>()
-    /// Bytes or requests a second, by the quota's key without its user; no entry is empty.
+    /// Bytes or requests per second, by quota key without its user; no entry is empty.
     private var quotas: TreeDictionary<QuotaKey, UserMap<Int64>> = [:]
     private var quotaCount = 0
 
     package init() {}
 
-    /// How many rules, users and quotas there are.
+    /// The total number of ACLs, users and quotas.
     package var count: Int { rules.count + credentials.count + roles.count + quotaCount }
 
     package mutating func apply(_ change: AccessChange) {
@@ -47,11 +47,11 @@ package struct AccessImage: Equatable, Sendable {
         }
     }
 
-    /// What a change meant to releases that took canonically equivalent names for one name.
+    /// Returns a change as applied by releases that treated canonically equivalent names as one.
     ///
-    /// They applied it to the entry that was stored first. Records below metadata level 7 keep that meaning, so that a replay
-    /// agrees with the snapshots of those releases, and does not bring back a user or an ACL that was deleted (X9).
-    /// - Returns: `nil` if the change means the same when names are compared by their bytes.
+    /// They applied it to the entry that was stored first. Records below metadata level 7 keep that meaning, so that a
+    /// replay agrees with those releases' snapshots and does not bring back a deleted user or ACL (X9).
+    /// - Returns: `nil` if the change means the same under bytewise comparison.
     package func legacyMeaning(of change: AccessChange) -> AccessChange? {
         switch change {
         case .rule(let rule, let exists):
@@ -73,7 +73,7 @@ package struct AccessImage: Equatable, Sendable {
         }
     }
 
-    /// The changes that make this image of an empty one; equal images give equal lists.
+    /// The changes that build this image from an empty one; equal images give equal lists.
     package var changes: [AccessChange] {
         var changes = rules.all.map { AccessChange.rule($0, exists: true) }
         for (user, known) in credentials.sorted {
@@ -90,7 +90,7 @@ package struct AccessImage: Equatable, Sendable {
         return changes
     }
 
-    /// All names by which rules may speak of the user.
+    /// Returns every principal by which an ACL can match the user.
     package func principals(of user: String) -> [String] {
         ["User:" + user, "User:*"] + (roles[user] ?? []).map { "Role:" + $0 }
     }

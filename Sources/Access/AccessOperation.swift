@@ -1,6 +1,6 @@
 package import Essentials
 
-/// What may be done with a resource; the numbers are those of Kafka's protocol (KIP-11).
+/// An operation on a resource; the raw values are those of Kafka's protocol (KIP-11).
 package enum AccessOperation: Int8, Sendable, CaseIterable, NamedChoice {
     case all = 2
     case read, write, create, delete, alter, describe
@@ -22,7 +22,7 @@ package enum AccessOperation: Int8, Sendable, CaseIterable, NamedChoice {
         }
     }
 
-    /// Whether being allowed this allows `other`, too: whoever may use or change a thing may look at it.
+    /// Whether permission for this operation implies permission for `other`.
     func implies(_ other: AccessOperation) -> Bool {
         switch (self, other) {
         case (.read, .describe), (.write, .describe), (.delete, .describe), (.alter, .describe),
@@ -33,24 +33,24 @@ package enum AccessOperation: Int8, Sendable, CaseIterable, NamedChoice {
     }
 }
 
-/// One of a few things that people and requests choose by name.
+/// An enumeration whose cases are selected by name in commands and requests.
 package protocol NamedChoice: CaseIterable {
     var name: String { get }
 }
 
 extension NamedChoice {
-    /// - Throws: `INVALID_REQUEST` with the names that there are.
+    /// - Throws: `INVALID_REQUEST`, listing the valid names.
     package init(name: String) throws(Failure) {
         guard let found = Self.allCases.first(where: { $0.name == name }) else {
             let names = Self.allCases.map(\.name).joined(separator: ", ")
-            throw Failure(.invalidRequest, "'\(name.shortened)' is none of: \(names)")
+            throw Failure(.invalidRequest, "'\(name.shortened)' is not one of: \(names)")
         }
         self = found
     }
 }
 
 extension String {
-    /// As much of a stranger's text as is worth keeping or showing.
+    /// The first 256 bytes, for storing or showing untrusted input.
     package var shortened: String {
         utf8.count <= 256 ? self : String(decoding: utf8.prefix(256), as: UTF8.self)
     }

@@ -1,14 +1,14 @@
 package import Essentials
 
-/// Decides what a user may do, by the rules and by what a node's own configuration adds to them.
+/// Authorizes operations by the ACLs and the node's own configuration.
 package struct AccessPolicy: Sendable {
     package enum Verdict: Equatable, Sendable {
         case superUser
-        /// This rule allows it, or denies it.
+        /// This ACL allows or denies the operation.
         case rule(AccessRule)
-        /// No rule is about the resource, and then everybody may use it.
+        /// The resource has no ACL, and the node allows access to such resources.
         case unprotected
-        /// This rule would allow it.
+        /// Denied; this ACL would allow the operation.
         case missing(AccessRule)
 
         package var allows: Bool {
@@ -19,16 +19,16 @@ package struct AccessPolicy: Sendable {
             }
         }
 
-        /// Why, and for a denial the command that ends it.
+        /// The explanation, which for a denial includes the command that lifts it.
         package var reason: String {
             switch self {
-            case .superUser: "the user is among super.users"
-            case .unprotected: "no rule is about it, and allow.everyone.if.no.acl.found is set"
+            case .superUser: "the user is in super.users"
+            case .unprotected: "it has no ACL, and allow.everyone.if.no.acl.found is set"
             case .rule(let rule) where rule.denies:
-                "a rule denies it; to remove that: millrace acl delete \(rule.arguments)"
-            case .rule(let rule): "this rule allows it: \(rule.arguments)"
+                "an ACL denies it; to remove that: millrace acl delete \(rule.arguments)"
+            case .rule(let rule): "this ACL allows it: \(rule.arguments)"
             case .missing(let rule):
-                "no rule allows it; to add one: millrace acl add \(rule.arguments)"
+                "no ACL allows it; to add one: millrace acl add \(rule.arguments)"
             }
         }
     }
@@ -56,9 +56,9 @@ package struct AccessPolicy: Sendable {
         }
     }
 
-    /// Finds a narrower rule that keeps the user from some of the topics that begin with `prefix`.
+    /// Finds a narrower ACL that denies the user some of the topics that start with `prefix`.
     ///
-    /// - Parameter isMeant: whether the topic with this name is wanted. Every longer prefix counts as wanted.
+    /// - Parameter isRequested: whether the topic with this name is requested. Every longer prefix counts as requested.
     /// - Returns: the denial of the first such name, or `nil` if there is none.
     package func denial(
         of operation: AccessOperation, onTopicsUnder prefix: String, user: String, host: String,

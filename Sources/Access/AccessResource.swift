@@ -1,6 +1,6 @@
 package import Essentials
 
-/// Something that access rules protect.
+/// A resource that ACLs protect.
 package struct AccessResource: Hashable, Sendable, CustomStringConvertible {
     /// The numbers are those of Kafka's protocol.
     package enum Kind: Int8, Sendable, CaseIterable, NamedChoice {
@@ -16,7 +16,7 @@ package struct AccessResource: Hashable, Sendable, CustomStringConvertible {
             }
         }
 
-        /// The error for a caller who may not use such a resource.
+        /// The error code for a denied operation on this kind of resource.
         package var denial: ErrorCode {
             switch self {
             case .topic: .topicAuthorizationFailed
@@ -26,7 +26,7 @@ package struct AccessResource: Hashable, Sendable, CustomStringConvertible {
             }
         }
 
-        /// What can be done with such a resource.
+        /// The operations that apply to this kind of resource.
         package var operations: [AccessOperation] {
             switch self {
             case .topic:

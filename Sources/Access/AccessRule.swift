@@ -1,12 +1,12 @@
 package import Essentials
 
-/// An entry of an access control list: who may, or may not, do what with which resources (KIP-11, KIP-290).
+/// An access control entry: it allows or denies a principal an operation on resources (KIP-11, KIP-290).
 package struct AccessRule: Hashable, Sendable {
-    /// The resources that a rule is about.
+    /// The resource pattern that an ACL applies to.
     package struct Scope: Hashable, Sendable {
-        /// The name `*` stands for all of the kind.
+        /// The name `*` matches all resources of the kind.
         package var resource: AccessResource
-        /// All names that begin with that of `resource` are meant.
+        /// Whether all names that start with the resource's name match.
         package var isPrefix: Bool
 
         package init(_ resource: AccessResource, isPrefix: Bool = false) {
@@ -44,9 +44,9 @@ package struct AccessRule: Hashable, Sendable {
         operation == .all || operation == wanted || !denies && operation.implies(wanted)
     }
 
-    /// The arguments of `millrace acl add` and `millrace acl delete` that stand for this rule.
+    /// The arguments of `millrace acl add` and `millrace acl delete` for this ACL.
     ///
-    /// Clients choose names, and operators paste this text: so names are quoted for a shell.
+    /// Names are shell-quoted, because clients choose them and operators paste this text.
     package var arguments: String {
         let resource = scope.resource
         var words = [

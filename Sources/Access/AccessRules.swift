@@ -1,37 +1,37 @@
 internal import Essentials
 internal import HashTreeCollections
 
-/// All access rules, kept so that a decision looks only at those about its resource.
+/// All ACLs, indexed by resource pattern.
 package struct AccessRules: Equatable, Sendable {
-    /// What the rules say of one request.
+    /// The result of matching a request against the ACLs.
     package enum Finding: Equatable, Sendable {
-        /// This rule allows it, or denies it.
+        /// This ACL allows or denies the request.
         case rule(AccessRule)
-        /// There are rules about the resource, and none of them fits.
+        /// The resource has ACLs, but none matches.
         case noneFits
-        /// There is no rule about the resource at all.
+        /// The resource has no ACL.
         case unprotected
     }
 
-    /// Prefixes are looked for in so many bytes of a name, since one character may have any length.
+    /// Prefixes are matched within this many bytes of a name, since one character may have any length.
     ///
-    /// No spelling of the name of a topic or a group is as long.
+    /// No spelling of a topic or group name is as long.
     private static let maxComparedBytes = 4096
 
     /// By scope and principal; each list is sorted, and none is empty.
     ///
-    /// Principals that Unicode takes for equivalent share a list, so its reader has to compare their bytes (X9).
+    /// Canonically equivalent principals share a list, so readers must compare their bytes (X9).
     private var rules: TreeDictionary<AccessRule.Scope, TreeDictionary<String, [AccessRule]>> = [:]
-    /// How many rules have a prefix of each length in characters.
+    /// How many ACLs have a prefix of each length, in characters.
     private var prefixLengths: [Int: Int] = [:]
-    /// How many rules let each principal write some topic.
+    /// How many ACLs let each principal write to some topic.
     private var writers = UserMap<Int>()
     package private(set) var count = 0
 
-    /// Every rule, sorted.
+    /// Every ACL, sorted.
     package var all: [AccessRule] { rules.values.flatMap { $0.values.joined() }.sorted() }
 
-    /// Adds the rule or removes it; nothing happens if it is as wanted already.
+    /// Adds or removes an ACL; idempotent.
     mutating func set(_ rule: AccessRule, exists: Bool) {
         var list = rules[rule.scope]?[rule.principal] ?? []
         guard list.contains(rule) != exists else { return }
@@ -47,7 +47,7 @@ package struct AccessRules: Equatable, Sendable {
         }
     }
 
-    /// The stored rule that differs from this one only by a canonically equivalent spelling of its principal.
+    /// Returns the stored ACL that differs from `rule` only by a canonically equivalent principal.
     func otherSpelling(of rule: AccessRule) -> AccessRule? {
         rules[rule.scope]?[rule.principal]?.first { stored in
             var respelled = rule
@@ -56,17 +56,17 @@ package struct AccessRules: Equatable, Sendable {
         }
     }
 
-    /// Finds the rule that decides: one that denies goes before all that allow.
+    /// Finds the deciding ACL; a deny takes precedence over any allow.
     ///
-    /// - Parameter wanted: one resource, or all with a prefix. A rule has to be about all of these to count.
+    /// - Parameter wanted: one resource, or a prefix. An ACL must cover all of it to count.
     package func find(
         _ operation: AccessOperation, _ wanted: AccessRule.Scope, for principals: [String],
         host: @autoclosure () -> String
     ) -> Finding {
         let (kind, name) = (wanted.resource.kind, wanted.resource.name)
         var scopes = [wanted, AccessRule.Scope(AccessResource(kind, "*"))]
-        // Topics and groups are looked up by strings, which are equal if Unicode takes them for equivalent. Such names
-        // have the same characters, but not the same bytes: the Kelvin sign is a K.
+        // Topics and groups are looked up by canonical equivalence, so prefixes are matched by characters, not bytes:
+        // the Kelvin sign is a K.
         let start =
             name.utf8.count <= Self.maxComparedBytes
             ? name : String(decoding: name.utf8.prefix(Self.maxComparedBytes), as: UTF8.self)
@@ -94,7 +94,7 @@ package struct AccessRules: Equatable, Sendable {
         return finding
     }
 
-    /// The scopes of all rules about names that begin with `prefix`, in no order.
+    /// Returns the scopes of all ACLs whose names start with `prefix`, unordered.
     func scopes(of kind: AccessResource.Kind, under prefix: String) -> [AccessRule.Scope] {
         var scopes: [AccessRule.Scope] = []
         for scope in rules.keys
@@ -104,7 +104,7 @@ package struct AccessRules: Equatable, Sendable {
         return scopes
     }
 
-    /// Whether a rule lets one of the principals write some topic (KIP-679).
+    /// Whether an ACL lets one of the principals write to some topic (KIP-679).
     package func letsWrite(_ principals: [String]) -> Bool {
         principals.contains { writers[$0] != nil }
     }

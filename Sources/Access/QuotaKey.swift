@@ -9,10 +9,10 @@ package enum QuotaKind: String, Sendable, CaseIterable, NamedChoice {
     package var name: String { rawValue }
 }
 
-/// Which quota of whom.
+/// Identifies a quota by its kind, user and client id.
 package struct QuotaKey: Hashable, Sendable, Comparable, CustomStringConvertible {
     package var kind: QuotaKind
-    /// A name; `*` for each one that has no quota of its own; empty if all share the quota.
+    /// A user name; `*` for the default per user; empty if all users share the quota.
     @Bytewise package var user: String
     package var clientID: String
 

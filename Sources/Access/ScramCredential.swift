@@ -7,9 +7,9 @@ package enum ScramMechanism: Int8, Sendable, CaseIterable, NamedChoice {
     package var hashBytes: Int { self == .sha256 ? 32 : 64 }
 }
 
-/// What is kept of a password: enough to check it, and not enough to sign in (RFC 5802, section 3).
+/// A stored SCRAM credential, which can verify a password but not authenticate with it (RFC 5802, section 3).
 package struct ScramCredential: Equatable, Sendable {
-    /// What a client can tell about a credential from the SCRAM challenge, without knowing the password.
+    /// The properties of a credential that the SCRAM challenge reveals to any client.
     package struct Shape: Hashable, Sendable {
         package var mechanism: ScramMechanism
         package var iterations: Int

@@ -1,6 +1,6 @@
 package import Essentials
 
-/// A client as quotas know it.
+/// The user and client id that quotas apply to.
 package struct ClientName: Hashable, Sendable {
     @Bytewise package private(set) var user: String
     package let id: String
@@ -18,14 +18,13 @@ package struct Throttle: Equatable, Sendable, CustomStringConvertible {
     package var perSecond: Int64
 
     package var description: String {
-        "\(wait.milliseconds) ms for \(quota), which is \(perSecond) a second"
+        "\(wait.milliseconds) ms for \(quota), which is \(perSecond) per second"
     }
 }
 
-/// Counts what clients do at one broker, and tells how long they have to wait for their quotas (KIP-13).
+/// Tracks clients' usage of one broker, and computes their throttle times (KIP-13).
 ///
-/// Each use of a quota takes a share of time, and a client goes on once all earlier shares have passed. Up to a second
-/// of time that was not used may be made up for.
+/// Each use costs its amount divided by the quota's rate. A client is throttled once it is more than a second ahead.
 package struct UsageLedger: Sendable {
     package struct Totals: Equatable, Sendable {
         package var producedBytes: Int64 = 0
@@ -34,14 +33,14 @@ package struct UsageLedger: Sendable {
         var lastUse = MonotonicTime.zero
     }
 
-    /// A quota, and those who share it.
+    /// A quota and the clients that share it.
     private struct Account: Hashable {
         var quota: QuotaKey
         var perSecond: Int64
         var owner: ClientName
     }
 
-    /// Clients choose their ids, so that there may be any number; beyond these, new ones count as one.
+    /// Clients choose their own ids, so beyond this limit all new ones are counted as one.
     package static let maxClients = 10_000
     private static let others = ClientName(user: "(others)", id: "")
     private static let burst = Duration.seconds(1)

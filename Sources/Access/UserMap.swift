@@ -3,7 +3,7 @@ internal import HashTreeCollections
 
 /// A value for each user, whose name is compared by its bytes (X9).
 package struct UserMap<Value: Equatable & Sendable>: Equatable, Sendable {
-    /// Names that Unicode takes for equivalent share a bucket, so that `storedName(of:)` needs no scan.
+    /// Canonically equivalent names share a bucket, so that `storedName(of:)` needs no scan.
     private var buckets: TreeDictionary<String, [Principal: Value]> = [:]
     package private(set) var count = 0
 

@@ -1,37 +1,34 @@
 internal import Metadata
 package import Essentials
 
-/// Works out how to even out what brokers keep and do, with as little copying as it takes.
+/// Plans moves that balance the load of the brokers while copying as little data as possible.
 ///
-/// Nothing moves before some broker differs from the mean by more than a threshold. From then on steps are taken, each
-/// of which brings two brokers closer together: a replica goes to another broker, or another replica of a partition
-/// becomes its preferred leader, which copies nothing. The most burdened broker comes first.
+/// Nothing moves until a broker deviates from the mean by more than a threshold. The plan is then built greedily, most
+/// loaded broker first. Each step narrows the gap between two brokers: it moves a replica, or changes a preferred
+/// leader, which copies nothing. Each topic's replicas and leaders are also balanced by count, so a new broker gets its
+/// share of idle topics too.
 ///
-/// Beside the brokers' totals, each topic's replicas and leaders are evened out by count. That does not depend on
-/// traffic, so a new broker gets its share of every topic, also of one that is idle now.
-///
-/// A step counts only if it leaves its source with more than its destination, by a margin. So the sum of the squares of
-/// all burdens falls with every step, it comes to an end, and what was done is not undone because the load varies
-/// somewhat. Replicas never crowd into a rack, and nothing is copied to a disk that is nearly full.
+/// C15: balancing converges. A step counts only if its source stays above its destination by a margin. The sum of
+/// squared loads therefore falls with every step, and small fluctuations do not undo earlier moves.
 package struct Balancer: Sendable {
     package typealias Move = ReassignmentPlanner.Move
 
-    /// What is evened out.
+    /// A dimension of load.
     package enum Measure: Int, CaseIterable, Sendable {
         /// Bytes on disk.
         case size
-        /// Bytes that are written, by clients or by copying from a leader.
+        /// Bytes written, by clients or by replication.
         case written
         /// Bytes that clients write to and read from the partitions that a broker leads.
         case served
         case requests
         case replicas
-        /// Partitions that name the broker first.
+        /// Partitions whose preferred leader is the broker.
         case leaders
 
-        /// Differences are judged against the mean, or against this where the mean is less: they cost nothing there.
+        /// The smallest mean that deviations are measured against; below it an imbalance is harmless.
         ///
-        /// The floor of `served` is only the noise, because to move a leader copies nothing.
+        /// The floor of `served` only filters noise, because moving a leader copies nothing.
         fileprivate var floor: Double {
             switch self {
             case .size: Double(1 << 30)
@@ -49,7 +46,7 @@ package struct Balancer: Sendable {
             }
         }
 
-        /// By how much the source has to stay ahead of the destination: more for what varies.
+        /// How far the source must stay above the destination; larger for measures that fluctuate.
         fileprivate var margin: Double {
             switch self {
             case .written, .served, .requests: 0.2
@@ -59,11 +56,11 @@ package struct Balancer: Sendable {
         }
     }
 
-    /// Why something moves.
+    /// The imbalance that triggered a plan.
     package enum Reason: Equatable, Sendable {
         /// The disks of this broker are nearly full.
         case fullDisk(NodeID)
-        /// A broker has more or less of something than the mean: 0.5 is half as much again.
+        /// A broker deviates from the mean: 0.5 is 50 % above it.
         case uneven(NodeID, Measure, by: Double)
         /// The `replicas` or the `leaders` of a topic are spread unevenly by count.
         case unevenTopic(String, Measure)
@@ -71,16 +68,16 @@ package struct Balancer: Sendable {
 
     package struct Plan: Equatable, Sendable {
         package var moves: [Move] = []
-        /// `nil` if the load is even.
+        /// `nil` if the load is balanced.
         package var reason: Reason?
     }
 
-    /// How much of a plan is begun at a time.
+    /// Limits on one round of moves.
     package struct Limits: Sendable {
-        /// By what share of the mean a broker must be off before anything moves; 0 to make everything as even as can be.
+        /// The deviation from the mean, as a fraction, that triggers moves; 0 balances as far as possible.
         package var threshold = 0.2
         package var maxMoves = 500
-        /// What is copied at most; a single larger partition may move all the same.
+        /// The most bytes to copy; a single larger partition may still move.
         package var maxBytes: Int64 = 8 << 30
 
         package init() {}
@@ -105,13 +102,13 @@ package struct Balancer: Sendable {
         var rack: Int
         var takesPart: Bool
         var burden = Burden.zero
-        /// How much may be copied there.
+        /// The bytes that may still be copied to the broker.
         var room: Double
-        /// The largest partition that may be.
+        /// The size of the largest partition that may be copied to it.
         var maxCopy: Double
-        /// How much should leave its disks.
+        /// The bytes that should move off its disks.
         var excess: Double
-        /// Indices of the partitions that have a replica there.
+        /// Indices of the partitions that it hosts.
         var partitions: [Int] = []
         var byTopic: [TopicCounts] = []
     }
@@ -122,9 +119,9 @@ package struct Balancer: Sendable {
         var replicas: [Int]
         var mayMove: Bool
         var size: Double
-        /// What every replica brings to its broker.
+        /// The load that each replica puts on its broker.
         var kept: Burden
-        /// What the preferred leader has beside.
+        /// The additional load on the preferred leader.
         var led: Burden
     }
 
@@ -136,12 +133,12 @@ package struct Balancer: Sendable {
         var worth: Double
     }
 
-    /// A disk gets nothing that would make it fuller than this.
+    /// No copy may take a disk's usage above this fraction.
     fileprivate static let fullDisk = 0.85
-    /// A broker whose disks are fuller than this gives replicas away, until they are at `fullDisk`.
+    /// A broker whose disk usage exceeds this sheds replicas until it is down to `fullDisk`.
     fileprivate static let overfullDisk = 0.9
 
-    /// Leaders by count weigh little, so that measured traffic decides where there is some.
+    /// Leader counts weigh little, so that measured traffic takes precedence.
     private static let topicWeights = TopicCounts(1, 0.25)
     /// While brokers serve less than `lightLoad` bytes a second, traffic is no reason to copy a partition that is larger
     /// than what it serves in `paybackTime` seconds.
@@ -152,14 +149,14 @@ package struct Balancer: Sendable {
     private var brokers: [Broker]
     private var partitions: [Partition] = []
     private var participants: [Int]
-    /// Turns burdens into shares of their means.
+    /// Normalizes a load to a fraction of the mean.
     private var scale = Burden.zero
     private var mean = Burden.zero
     private var topicMeans: [TopicCounts] = []
     private let weights = Self.burden(\.weight)
     private let margins = Self.burden(\.margin)
 
-    /// - Parameter partitions: all of the cluster, since they are what makes brokers busy.
+    /// - Parameter partitions: all partitions of the cluster, since immovable ones also contribute load.
     package init(
         brokers: [ReassignmentPlanner.Broker], partitions: [ReassignmentPlanner.Partition]
     ) {
@@ -167,7 +164,7 @@ package struct Balancer: Sendable {
         var places: [NodeID: Int] = [:]
         self.brokers = brokers.sorted { $0.id < $1.id }.enumerated().map { index, broker in
             places[broker.id] = index
-            // A broker without one counts as alone in its own.
+            // A broker without a rack counts as a rack of its own.
             let rack = broker.rack.map { racks[$0, default: -1 - racks.count] } ?? index
             if let name = broker.rack { racks[name] = rack }
             return Broker(broker, rack: rack)
@@ -185,7 +182,7 @@ package struct Balancer: Sendable {
             self.partitions.append(
                 Partition(
                     partition, topic: topic, replicas: replicas,
-                    // One with a replica on a broker that is not known stays as it is.
+                    // A partition with a replica on an unknown broker stays where it is.
                     mayMove: partition.mayMove && replicas.count == partition.replicas.count))
             for (place, broker) in replicas.enumerated() {
                 self.brokers[broker].partitions.append(index)
@@ -206,7 +203,7 @@ package struct Balancer: Sendable {
         }
     }
 
-    /// Whether a broker can neither get anything, as its disks are nearly full, nor give anything away.
+    /// Whether a broker's disks are nearly full although it has no movable partition.
     private func isFullOfOtherThings(_ broker: Int) -> Bool {
         brokers[broker].excess > 0
             && !brokers[broker].partitions.contains { partitions[$0].mayMove }
@@ -231,7 +228,7 @@ package struct Balancer: Sendable {
 
     // MARK: Planning
 
-    /// What to do about the load as it is; the first part of it if that is much.
+    /// Returns the moves that balance the current load, up to `limits`.
     package func plan(_ limits: Limits = Limits()) -> Plan {
         guard participants.count > 1 else { return Plan() }
         var plan = Plan(reason: reason(over: limits.threshold))
@@ -259,13 +256,13 @@ package struct Balancer: Sendable {
         return plan
     }
 
-    /// What is worst, if it is bad enough.
+    /// Returns the worst imbalance that exceeds `threshold`.
     private func reason(over threshold: Double) -> Reason? {
         if let full = participants.first(where: { brokers[$0].excess > 0 }) {
             return .fullDisk(brokers[full].id)
         }
         var worst: Reason?
-        // What is exactly at the threshold is not over it.
+        // A deviation exactly at the threshold does not count.
         var largest = threshold + 1e-9
         for index in participants {
             let difference = (brokers[index].burden - mean) * scale
@@ -279,7 +276,7 @@ package struct Balancer: Sendable {
         return worst ?? unevenTopic(over: threshold / 2)
     }
 
-    /// The first topic with a movable partition of which a broker has too much or too little, by at least one.
+    /// Returns the first movable topic whose count on some broker is off the mean by at least one.
     private func unevenTopic(over threshold: Double) -> Reason? {
         var checked: Int?
         for (index, partition) in partitions.enumerated()
@@ -297,7 +294,7 @@ package struct Balancer: Sendable {
         return nil
     }
 
-    /// The first step that is worth it, from the most burdened broker to the least burdened.
+    /// Returns the first worthwhile step, trying the most loaded source and the least loaded destination first.
     private func bestStep() -> Step? {
         let ranked = participants.map { index in
             (index: index, burden: (brokers[index].burden * scale * weights).sum())
@@ -344,13 +341,13 @@ package struct Balancer: Sendable {
             let topicScale = Self.topicWeights / pointwiseMax(topicMeans[topic], .one)
             var worth = gains.sum() + (counts * topicGap * topicScale).sum()
             if isCopy, excess > 0 {
-                // More than anything else can be worth.
+                // Relieving a full disk outweighs every other gain.
                 worth += 100 * min(partitions[index].size, excess) * scale[Measure.size.rawValue]
             }
             guard worth > 1e-9 else { continue }
             var rank = worth
             if !isCopy, InternalTopics.contains(original[index].topic) {
-                // All members of its groups would have to find their new coordinator, so other leaders move first.
+                // Moving a coordinator disrupts all of its groups, so other leaders move first.
                 rank /= 2
             }
             if let best, best.rank >= rank { continue }
@@ -363,6 +360,7 @@ package struct Balancer: Sendable {
         return best?.step
     }
 
+    /// C15: no copy goes to a full disk, or to a rack that has more replicas of the partition than the source's.
     private func mayCopy(_ partition: Int, from source: Int, to destination: Int) -> Bool {
         let size = partitions[partition].size
         guard size <= brokers[destination].maxCopy, size <= brokers[destination].room else {
@@ -417,7 +415,7 @@ extension Balancer.Broker {
         }
         maxCopy = room
         if room == 0 {
-            // What is next to nothing may come all the same, so that the broker takes part in the work.
+            // Tiny partitions may still come, so that the broker takes a share of the traffic.
             (room, maxCopy) = isOverfull ? (-1, -1) : (free / 1_000, free / 10_000)
         }
     }

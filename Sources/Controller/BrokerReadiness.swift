@@ -2,7 +2,7 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// What a broker observes and how it is configured; part of its heartbeats.
+/// A broker's observations and configuration, sent with each heartbeat.
 package struct BrokerReport: Equatable, Sendable {
     /// The result of the last attempt to reach another broker at its advertised address.
     package struct Probe: Equatable, Sendable {
@@ -50,7 +50,7 @@ package struct ReadinessReport: Equatable, Sendable {
 /// Readiness only orders the candidates of an election. A broker that is not ready still leads where no other can.
 struct BrokerReadiness: Sendable {
     private enum Status: Equatable {
-        /// `since`: when all peers had reached it; `nil` while some have not.
+        /// `since`: when all peers had reached the broker; `nil` while some have not.
         case stabilizing(since: MonotonicTime?)
         case ready
         case unreachable
@@ -61,9 +61,9 @@ struct BrokerReadiness: Sendable {
         var status: Status
         /// `nil` for a release that does not probe.
         var report: BrokerReport?
-        /// Since when more than half of its peers fail to reach it.
+        /// When more than half of its peers began failing to reach it.
         var failingSince: MonotonicTime?
-        /// Since when some of its peers, but no more than half, fail to reach it.
+        /// When some of its peers, but no more than half, began failing to reach it.
         var partlyFailingSince: MonotonicTime?
         /// The peers that have not reached it, by id.
         var missingPeers: [NodeID] = []
@@ -71,7 +71,7 @@ struct BrokerReadiness: Sendable {
         var isUnprobed = false
     }
 
-    /// How good a leader a broker would be, the best first.
+    /// A broker's suitability as a leader, best first.
     enum Rank: Comparable {
         case ready
         case unproven
@@ -85,7 +85,7 @@ struct BrokerReadiness: Sendable {
 
     // MARK: Heartbeats
 
-    /// Takes a heartbeat's report, and decides again about the broker that has sent it.
+    /// Records a heartbeat's report and re-evaluates the broker that sent it.
     ///
     /// - Parameters:
     ///   - broker: its registration before the heartbeat.
@@ -130,7 +130,7 @@ struct BrokerReadiness: Sendable {
             return
         }
         guard entry.missingPeers.isEmpty else {
-            // A peer that has only just joined has no result yet, which is no reason to start again.
+            // A peer that has just joined has no result yet, which must not restart the stabilization period.
             if failures > 0 { entry.status = .stabilizing(since: nil) }
             return
         }
@@ -142,9 +142,9 @@ struct BrokerReadiness: Sendable {
             isExempt || now - since >= stabilization ? .ready : .stabilizing(since: since)
     }
 
-    /// What each peer that probes has found of `broker`; `nil` where it has no result for this epoch.
+    /// Returns each probing peer's result for `broker`; `nil` where the peer has none for this epoch.
     ///
-    /// - Parameter expectsReports: whether a peer that has sent this controller no heartbeat yet is waited for.
+    /// - Parameter expectsReports: whether to wait for peers that have not sent this controller a heartbeat yet.
     private func results(
         of peers: [BrokerRegistration], for broker: BrokerRegistration, expectsReports: Bool
     ) -> [(peer: NodeID, isReached: Bool?)] {
@@ -171,7 +171,7 @@ struct BrokerReadiness: Sendable {
 
     // MARK: Results
 
-    /// For an active broker: a fenced one keeps its last rank until its next heartbeat.
+    /// Ranks an active broker; a fenced one keeps its last rank until its next heartbeat.
     func rank(of broker: NodeID) -> Rank {
         guard let entry = entries[broker] else { return .unproven }
         if entry.failingSince != nil { return .failing }
@@ -180,7 +180,7 @@ struct BrokerReadiness: Sendable {
         return entry.status == .ready ? .ready : .unproven
     }
 
-    /// Whether the broker may be given leaderships that another broker could keep.
+    /// Whether the broker may take over partitions that another broker could keep leading.
     func mayLead(_ broker: NodeID, in image: MetadataImage) -> Bool {
         image.isActive(broker) && rank(of: broker) == .ready
     }
@@ -211,7 +211,7 @@ struct BrokerReadiness: Sendable {
             readyBrokers: ready, reason: ready[broker] == nil ? reason(broker, in: image) : "")
     }
 
-    /// Why a broker is not ready, as a clause.
+    /// Explains why a broker is not ready, as a clause.
     func reason(_ id: NodeID, in image: MetadataImage) -> String {
         guard let broker = image.brokers[id], broker.isActive else {
             return "broker \(id) is fenced or shutting down"

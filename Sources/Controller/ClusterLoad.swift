@@ -2,11 +2,11 @@ package import Essentials
 internal import HashTreeCollections
 package import Metadata
 
-/// What a partition's log takes, and what clients do with it.
+/// The size of a partition's log and its client traffic.
 ///
-/// Rates are averages of about a minute, a second.
+/// Rates are per second, averaged over about a minute.
 package struct PartitionLoad: Hashable, Sendable {
-    /// What one replica takes on its disk.
+    /// The bytes of one replica on disk.
     package var size: Int64
     /// Record bytes that clients write.
     package var bytesIn: Int64
@@ -24,7 +24,7 @@ package struct PartitionLoad: Hashable, Sendable {
 
     package static let zero = PartitionLoad()
 
-    /// The same in numbers that make sense and can be added up, whatever a broker has sent.
+    /// The load clamped to non-negative values that can be summed, since brokers may send anything.
     fileprivate var clamped: PartitionLoad {
         func clamped(_ number: Int64) -> Int64 { min(max(0, number), 1 << 50) }
         return PartitionLoad(
@@ -44,7 +44,7 @@ package struct PartitionLoad: Hashable, Sendable {
     }
 }
 
-/// The room of a log directory's file system, in bytes.
+/// The total and free space of a log directory's file system, in bytes.
 package struct DiskRoom: Hashable, Sendable {
     package var directory: DirectoryID
     package var total: Int64
@@ -62,7 +62,7 @@ package struct DiskRoom: Hashable, Sendable {
     }
 }
 
-/// What a broker tells the active controller every few seconds.
+/// The load that a broker reports to the active controller every few seconds.
 package struct LoadReport: Equatable, Sendable {
     package struct Partition: Equatable, Sendable {
         package var id: TopicPartition
@@ -76,8 +76,7 @@ package struct LoadReport: Equatable, Sendable {
 
     package var broker: NodeID
     package var epoch: BrokerEpoch
-    /// Every partition is named that this broker leads, or that clients read from it, unless there is nothing to
-    /// tell of it; otherwise only those that have changed.
+    /// Whether the report lists every partition with load that the broker leads or serves, or only the changed ones.
     package var isComplete: Bool
     package var disks: [DiskRoom]
     package var partitions: [Partition]
@@ -94,16 +93,16 @@ package struct LoadReport: Equatable, Sendable {
     }
 }
 
-/// What the brokers have told of their load, in memory only: a new active controller begins without any.
+/// The load that brokers have reported; in memory only, so a new active controller starts empty.
 ///
-/// A partition's load is what its leader told last. It stays when another broker begins to lead, until that one has
-/// measured for a while, so that a change of leaders does not look like a change of the load.
+/// A partition's load is its leader's last report. It is kept across a leader change until the new leader has measured
+/// for a while, so that the change does not look like a change in load.
 package struct ClusterLoad: Sendable {
     private struct Broker: Sendable {
         var epoch: BrokerEpoch
         var heardAt: MonotonicTime
         var disks: [DiskRoom]
-        /// What clients read from its replicas that follow.
+        /// Client reads from its follower replicas.
         var followers: [TopicPartition: PartitionLoad] = [:]
     }
 
@@ -116,9 +115,9 @@ package struct ClusterLoad: Sendable {
 
     package init() {}
 
-    /// Takes note of what a broker tells; partitions that the image does not place there are left out.
+    /// Records a report, ignoring partitions that the image does not assign to the broker.
     ///
-    /// - Returns: whether it has to tell everything first.
+    /// - Returns: whether the broker must send a complete report first.
     package mutating func take(
         _ report: LoadReport, image: MetadataImage, now: MonotonicTime
     ) -> Bool {
@@ -153,7 +152,7 @@ package struct ClusterLoad: Sendable {
         partitions = partitions.filter { image.partition($0.key)?.leader != broker }
     }
 
-    /// Forgets what is not there any more, so that nothing here outgrows the metadata.
+    /// Drops deleted partitions and brokers, so that this state never outgrows the metadata.
     private mutating func prune(_ image: MetadataImage, now: MonotonicTime) {
         guard now - prunedAt >= Self.pruningInterval else { return }
         prunedAt = now
@@ -167,13 +166,13 @@ package struct ClusterLoad: Sendable {
         }
     }
 
-    // MARK: What is known
+    // MARK: Queries
 
     package func load(of partition: TopicPartition) -> PartitionLoad {
         partitions[partition] ?? .zero
     }
 
-    /// When the broker has last told its load under this epoch; `nil` if it has not.
+    /// When the broker last reported its load in this epoch; `nil` if it has not.
     package func heardAt(_ broker: NodeID, epoch: BrokerEpoch) -> MonotonicTime? {
         brokers[broker].flatMap { $0.epoch == epoch ? $0.heardAt : nil }
     }
@@ -181,20 +180,20 @@ package struct ClusterLoad: Sendable {
     package func disks(of broker: NodeID) -> [DiskRoom] { brokers[broker]?.disks ?? [] }
 }
 
-/// What a broker has to do and to keep.
+/// A broker's replica counts, traffic and disk usage.
 package struct BrokerLoad: Equatable, Sendable {
     package var id: NodeID
     package var rack: String?
     package var leaders: Int
     package var replicas: Int
-    /// What clients do at this broker, and what all its replicas take.
+    /// The client traffic at this broker, and the total size of its replicas.
     package var load = PartitionLoad.zero
     package var disks: [DiskRoom]
-    /// When it told this; `nil` if it has not.
+    /// When the broker reported this; `nil` if it has not.
     package var heardAt: MonotonicTime?
 }
 
-/// A partition by its topic's name, and its load.
+/// A partition, identified by topic name, and its load.
 package struct BusyPartition: Equatable, Sendable {
     package var topic: String
     package var partition: Int32
@@ -202,9 +201,9 @@ package struct BusyPartition: Equatable, Sendable {
     package var load: PartitionLoad
 }
 
-/// Sums over all partitions: not for an event loop.
+/// These iterate over all partitions; do not call them on an event loop.
 extension ClusterLoad {
-    /// Every registered broker, by its id.
+    /// Returns the load of every registered broker, sorted by id.
     package func brokers(in image: MetadataImage) -> [BrokerLoad] {
         var loads: [NodeID: BrokerLoad] = [:]
         for (id, registration) in image.brokers {
@@ -231,9 +230,9 @@ extension ClusterLoad {
         return loads.values.sorted { $0.id < $1.id }
     }
 
-    /// The busiest first, and among equals the largest.
+    /// Returns the busiest partitions, breaking ties by size.
     ///
-    /// - Parameter topics: only these; all if empty.
+    /// - Parameter topics: the topics to consider; all if empty.
     package func busiest(
         _ limit: Int, of topics: Set<String> = [], in image: MetadataImage
     ) -> [BusyPartition] {

@@ -2,20 +2,19 @@ package import Configuration
 package import Essentials
 internal import Metadata
 
-/// What the active controller goes by.
+/// The configuration of the active controller.
 package struct ControllerOptions: Sendable {
     package var clusterID: String
     /// Node ids of the controllers, which no broker may take.
     package var controllers: Set<NodeID>
     /// The level that the metadata records of a new cluster start at.
     package var initialMetadataLevel = MetadataFeatures.supported.lowerBound
-    /// The active controller's own configuration, which decides where the metadata does not, and stands for
-    /// those of all nodes.
+    /// The active controller's own configuration, used for all nodes wherever the metadata has no value.
     package var node: NodeConfiguration
-    /// If sessions were not checked for longer than this, the controller itself stood still, and the
-    /// silence in the rest of that time says nothing about the brokers.
+    /// A longer gap between session checks means that the controller itself was paused; the excess does not count
+    /// against the brokers.
     package var longestCheckGap: Duration = .milliseconds(500)
-    /// The most bytes of one batch of records; what may not be split must fit.
+    /// The size limit of a record batch; an atomic change must fit in one.
     package var maxBatchBytes = 960 << 10
 
     package init(

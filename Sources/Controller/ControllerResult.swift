@@ -1,18 +1,17 @@
 package import Essentials
 package import Metadata
 
-/// What a command decided: the records to commit, and the answer to give once they are committed.
+/// The result of a command: the records to commit, and the reply to send once they are committed.
 ///
-/// Nothing has changed yet.
+/// Producing a result does not change the image.
 package struct ControllerResult<Reply: Sendable>: Sendable {
-    /// Batches of records, none of them empty; each one is atomic.
+    /// Non-empty batches of records, each of them atomic.
     ///
-    /// Mostly there is one. A decision about very many partitions has several: they are proposed one
-    /// right after the other, with nothing in between, and what is left when the last ones get lost
-    /// is a valid state too.
+    /// A change to very many partitions has several. They are proposed back to back, and every prefix of them leaves a
+    /// valid state.
     package let batches: [[MetadataRecord]]
     package let reply: Reply
-    /// Leaders that `batches` change, for the log.
+    /// The leader changes in `batches`, for logging.
     package let elections: [Election]
     /// The speculative image with `batches` applied.
     let image: MetadataImage
@@ -29,18 +28,18 @@ package struct ControllerResult<Reply: Sendable>: Sendable {
     }
 }
 
-/// A partition got another leader, or lost the one it had.
+/// A change of a partition's leader, possibly to none.
 package struct Election: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         case fromISR
         case fromELR
         /// The preferred replica leads again.
         case preferred
-        /// The partition has got other replicas, and the first of them leads.
+        /// A reassignment completed, and the first target replica leads.
         case reassigned
-        /// From neither: committed records may be lost.
+        /// From outside the ISR and ELR: committed records may be lost.
         case unclean
-        /// Nobody is eligible now.
+        /// No replica is eligible.
         case leaderless
     }
 
@@ -50,6 +49,6 @@ package struct Election: Equatable, Sendable {
     package var leaderEpoch: LeaderEpoch
     package var kind: Kind
     package var reason: ElectionReason
-    /// Of an election in which logs were compared.
+    /// The result of the log comparison, if the election needed one.
     package var choice: LeaderChoice?
 }

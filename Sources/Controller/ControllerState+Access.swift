@@ -6,17 +6,17 @@ extension ControllerState {
     private static let maxAccessChanges = 1_000
     private static let maxAccessEntries = 200_000
 
-    /// Changes users, access rules and quotas: all of them, or none.
+    /// Changes users, ACLs and quotas atomically.
     ///
     /// - Parameter saltKey: random bytes, which become `AccessImage.saltKey` if there is none yet.
-    /// - Throws: what `AccessChange.validate` does; `UNSUPPORTED_VERSION` for a name that needs metadata level 7.
+    /// - Throws: the errors of `AccessChange.validate`; `UNSUPPORTED_VERSION` for a name that needs metadata level 7.
     package func alterAccess(_ changes: [AccessChange], saltKey: [UInt8]? = nil) throws(Failure)
         -> ControllerResult<Void>
     {
         guard changes.count <= Self.maxAccessChanges else {
             throw Failure(
                 .invalidRequest,
-                "a call makes \(Self.maxAccessChanges) changes at most; make several")
+                "a request may contain at most \(Self.maxAccessChanges) changes; split it")
         }
         for change in changes { try change.validate() }
         var changes = changes
@@ -28,18 +28,19 @@ extension ControllerState {
         var draft = MetadataDraft(image: image, options: options)
         draft.append(changes.map { MetadataRecord.access($0) })
         guard draft.fits else {
-            throw Failure(.invalidRequest, "the changes are too large for one call; make several")
+            throw Failure(.invalidRequest, "the changes are too large for one request; split it")
         }
         guard draft.image.access.count <= Self.maxAccessEntries else {
             throw Failure(
                 .policyViolation,
-                "a cluster has \(Self.maxAccessEntries) users, rules and quotas at most; roles and prefixes "
-                    + "need fewer rules")
+                "a cluster may have at most \(Self.maxAccessEntries) users, ACLs and quotas; use roles "
+                    + "and prefixes to reduce the number of ACLs")
         }
         return draft.result(())
     }
 
-    /// Refuses a change that, at this metadata level, would be applied to a principal with other bytes (X9).
+    /// X9: principals are compared bytewise. Rejects a change that this metadata level would apply to another
+    /// principal.
     private func refuseEquivalentNames(in changes: [AccessChange]) throws(Failure) {
         var access = image.access
         for change in changes {

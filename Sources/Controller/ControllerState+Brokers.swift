@@ -3,7 +3,7 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// A broker's wish to join the cluster.
+/// A broker's request to join the cluster.
 package struct RegistrationRequest: Equatable, Sendable {
     package var clusterID: String
     package var broker: NodeID
@@ -14,17 +14,17 @@ package struct RegistrationRequest: Equatable, Sendable {
     package var rack: String?
     /// Log directories that it has opened.
     package var directories: [DirectoryID]
-    /// Log directories that it has and can't use, as far as it knows their ids.
+    /// Its unusable log directories whose ids it knows.
     package var offlineDirectories: [DirectoryID]
-    /// How many more it has and can't open.
+    /// The number of further directories that it cannot open.
     package var missingDirectories: Int
-    /// The epoch under which it last stopped cleanly; `none` without proof.
+    /// The broker epoch of its last clean shutdown; `none` without a clean-shutdown marker.
     package var previousEpoch: BrokerEpoch
-    /// Whether one of its directories is as an earlier stop than that one has left it.
+    /// Whether one of its directories dates from an earlier shutdown than that one.
     package var isDirectoryBehind = false
-    /// The flush policy of topics that have none; `nil` for one that this release does not know.
+    /// The broker's default flush policy; `nil` for one that this release does not know.
     package var flushPolicy: FlushPolicy?
-    /// Levels of the metadata records that its release understands, the highest and the lowest.
+    /// The highest and lowest metadata level that its release supports.
     package var maxFeatureLevel: Int32
     package var minFeatureLevel: Int32
 
@@ -52,10 +52,9 @@ package struct RegistrationRequest: Equatable, Sendable {
 
 package struct RegistrationReply: Equatable, Sendable {
     package var epoch: BrokerEpoch
-    /// Whether logs that the broker had may be gone with their directory.
+    /// Whether the broker may have lost logs together with their directory.
     package var hasLostDirectories = false
-    /// Partitions that this broker remains the only candidate to lead, although it may lack their newest
-    /// records.
+    /// The number of partitions whose only leader candidate is this broker, although it may lack their newest records.
     package var lastCandidateOf = 0
 
     package init(
@@ -70,7 +69,7 @@ package struct RegistrationReply: Equatable, Sendable {
 package struct HeartbeatRequest: Equatable, Sendable {
     package var broker: NodeID
     package var epoch: BrokerEpoch
-    /// End, exclusive, of the metadata it has applied.
+    /// The end offset, exclusive, of the metadata that the broker has applied.
     package var appliedOffset: Offset
     package var wantsFence: Bool
     package var wantsShutdown: Bool
@@ -91,7 +90,7 @@ package struct HeartbeatRequest: Equatable, Sendable {
 
 package struct HeartbeatReply: Equatable, Sendable {
     package var isFenced: Bool
-    /// It has applied its own registration.
+    /// Whether the broker has applied its own registration.
     package var isCaughtUp: Bool
     package var shouldShutDown: Bool
     /// `nil` if the request had no report, or from a release that does not track readiness.
@@ -105,14 +104,12 @@ package struct HeartbeatReply: Equatable, Sendable {
 }
 
 extension ControllerState {
-    /// Gives a broker process its epoch.
+    /// Registers a broker process and assigns its broker epoch.
     ///
-    /// It starts fenced, and outside every ISR: what was in memory only it may have to fetch again. Where it
-    /// remains eligible to lead is for `ReplicaTrust` to say.
-    ///
-    /// The same incarnation asking again gets the same epoch. Another one is refused while the
-    /// session lasts, unless it proves that its predecessor has stopped: with `brokerNotAvailable`, to ask
-    /// again, and with `duplicateBrokerRegistration` once the process that has the session has been heard.
+    /// The broker starts fenced and outside every ISR, because it may have lost unsynced records. `ReplicaTrust`
+    /// decides where it stays in the ELR. A retry by the same incarnation gets the same epoch.
+    /// - Throws: `brokerNotAvailable` (retriable) while another incarnation has a session and no clean shutdown is
+    ///   proven; `duplicateBrokerRegistration` once that incarnation has shown that it is alive.
     package mutating func registerBroker(
         _ request: RegistrationRequest, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<RegistrationReply> {
@@ -126,6 +123,7 @@ extension ControllerState {
                     epoch: known.epoch, hasLostDirectories: !known.lostDirectories.isEmpty))
         }
         let stoppedCleanly = known.map { request.previousEpoch == $0.epoch } ?? false
+        // C2: no second incarnation during a valid session, unless the first has provably shut down.
         if let known, !stoppedCleanly, hasValidSession(known.id, at: now) {
             throw refusal(of: request.incarnation, whileHeldBy: known)
         }
@@ -134,9 +132,11 @@ extension ControllerState {
         let comparesLogs = eligibleLeaderWait > .zero
         // A lost directory changes no partition here: the broker reports which logs were in it (S12).
         var reply = RegistrationReply(epoch: .none, hasLostDirectories: !standing.lost.isEmpty)
+        // C5: the broker leaves every ISR in the change that registers it.
         draft.retire(
             request.broker, because: .brokerRestarted,
             with: { offset in
+                // C1: broker epochs are unique and rise, because each is the offset of its registration record.
                 reply.epoch = BrokerEpoch(offset.rawValue)
                 return .registerBroker(
                     BrokerRegistration(
@@ -148,8 +148,7 @@ extension ControllerState {
                         featureLevels: request.minFeatureLevel...request.maxFeatureLevel))
             }
         ) { [image, flushPolicyChanges] id, update in
-            // Whatever was found of its logs is found anew. How it stopped says nothing about a log that
-            // could not be used then.
+            // The broker reports its offline logs again. A clean shutdown proves nothing about a log that was offline.
             let wasOffline = update.offlineReplicas.contains(request.broker)
             update.offlineReplicas.removeAll { $0 == request.broker }
             let topic = image.topics[id.topic]?.name ?? ""
@@ -165,7 +164,7 @@ extension ControllerState {
                 let isProven = stoppedCleanly && !wasOffline && !request.isDirectoryBehind
                 if comparesLogs, !isProven { update.unproven = request.broker }
             case .mayLackNewest where update.state.isOnlyCandidate(request.broker):
-                // Nobody else could be better.
+                // No other replica could have more records.
                 reply.lastCandidateOf += 1
             case .mayLackNewest: update.distrusted = request.broker
             }
@@ -175,17 +174,17 @@ extension ControllerState {
         return draft.result(reply)
     }
 
-    /// Two processes ask for one id: either the first is dead, and its session about to end, or they
-    /// are two live ones, and the second has to be told.
+    /// Returns the error for a second incarnation: retriable while the first may be dead, final once it is known to be
+    /// alive.
     private mutating func refusal(
         of incarnation: UniqueID, whileHeldBy known: BrokerRegistration
     ) -> Failure {
         guard sessions[known.id]?.rivals.isProvenAlive(to: incarnation) == true else {
             return Failure(
                 .brokerNotAvailable,
-                "the process that was broker \(known.id) at \(known.host):\(known.port) until now has a "
-                    + "session, which ends after \(options.node.brokerSessionTimeout) of silence; this one takes "
-                    + "its place then")
+                "the previous process of broker \(known.id) at \(known.host):\(known.port) still has a "
+                    + "session, which expires after \(options.node.brokerSessionTimeout) without a heartbeat; this "
+                    + "process can register then")
         }
         return Failure(
             .duplicateBrokerRegistration,
@@ -205,7 +204,7 @@ extension ControllerState {
             throw Failure(
                 .unsupportedVersion,
                 "the cluster's metadata is at level \(image.featureLevel), and broker "
-                    + "\(request.broker) understands \(request.maxFeatureLevel) at most; upgrade it"
+                    + "\(request.broker) supports only up to \(request.maxFeatureLevel); upgrade it"
             )
         }
         // A cluster without a level is about to get the first.
@@ -216,13 +215,14 @@ extension ControllerState {
             throw Failure(
                 .unsupportedVersion,
                 "the cluster's metadata is at level \(image.featureLevel), and broker "
-                    + "\(request.broker) understands no level below \(request.minFeatureLevel); "
+                    + "\(request.broker) supports no level below \(request.minFeatureLevel); "
                     + "raise the cluster's \(MetadataFeatures.metadataVersion) first")
         }
         guard request.broker.rawValue >= 0, !options.controllers.contains(request.broker) else {
             throw Failure(
                 .invalidRequest,
-                "node.id \(request.broker) can't be a broker's: it is negative, or a controller's")
+                "node.id \(request.broker) is not a valid broker id: it is negative or belongs to a controller"
+            )
         }
         guard (1...1000).contains(request.host.utf8.count), (1...65535).contains(request.port),
             request.incarnation != .zero, request.otherListeners.count <= 16,
@@ -243,12 +243,12 @@ extension ControllerState {
         else {
             throw Failure(
                 .invalidRequest,
-                "a registration has a rack of 1000 bytes and 1000 log directories at most, and "
-                    + "its lowest feature level is not above its highest")
+                "a registration may have a rack of at most 1000 bytes and at most 1000 log directories, "
+                    + "and its minimum feature level must not exceed its maximum")
         }
     }
 
-    /// Hears a broker: renews its session, and grants what it asks for when the time has come.
+    /// Renews a broker's session, and fences, unfences or shuts down the broker as requested.
     package mutating func heartbeat(
         _ request: HeartbeatRequest, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<HeartbeatReply> {
@@ -257,6 +257,7 @@ extension ControllerState {
                 .brokerIDNotRegistered,
                 "broker \(request.broker) is not registered; register it again")
         }
+        // C1: a stale broker epoch changes nothing, not even the session.
         guard broker.epoch == request.epoch else {
             throw Failure(
                 .staleBrokerEpoch,
@@ -277,6 +278,7 @@ extension ControllerState {
             if !broker.fenced { draft.fence(broker) }
             reply.isFenced = true
         } else if broker.fenced, reply.isCaughtUp {
+            // C4: unfenced only after applying its own registration, whose offset is the broker epoch.
             draft.append(
                 .brokerChange(BrokerChange(id: broker.id, epoch: broker.epoch, fenced: false)))
             draft.settlePartitions(on: broker.id)
@@ -292,7 +294,7 @@ extension ControllerState {
         return draft.result(reply)
     }
 
-    /// One step of a controlled shutdown; `true` once the broker may go.
+    /// Advances a controlled shutdown; returns `true` once the broker may exit.
     private mutating func stop(
         _ broker: BrokerRegistration, _ draft: inout MetadataDraft
     ) -> Bool {
@@ -304,13 +306,14 @@ extension ControllerState {
                         BrokerChange(
                             id: broker.id, epoch: broker.epoch, inControlledShutdown: true))
                 })
-            // An earlier decision to that effect may not have become one.
+            // Overwrites the offset of an earlier attempt, whose records may not have been committed.
             sessions[broker.id]?.shutdownOffset = draft.nextOffset
         }
-        // A controller that took over in the middle has to assume that the moves are recent.
+        // A controller that took over midway must assume that the leader moves are recent.
         let moved = sessions[broker.id]?.shutdownOffset ?? draft.nextOffset
         sessions[broker.id]?.shutdownOffset = moved
         let others = draft.image.activeBrokers.map { sessions[$0.id]?.appliedOffset ?? 0 }
+        // C6: released only when it leads nothing and every active broker has applied the moves.
         guard draft.image.leaderCount(of: broker.id) == 0, (others.min() ?? .max) >= moved else {
             return false
         }
@@ -327,21 +330,22 @@ extension ControllerState {
         sessions[broker] = session
     }
 
-    /// Forgets a broker that will not come back, and holds no replicas.
+    /// Removes the registration of a stopped broker that hosts no replicas.
     package mutating func unregisterBroker(
         _ id: NodeID, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<Void> {
         guard let broker = image.brokers[id] else {
             throw Failure(.brokerIDNotRegistered, "broker \(id) is not registered")
         }
-        // A fenced one with a session has just been started: the call may be late.
+        // A fenced broker with a session has just started, and the request may be a delayed one.
         guard broker.fenced, !hasValidSession(id, at: now) else {
             throw Failure(
                 .invalidRequest,
                 hasValidSession(id, at: now)
                     ? "broker \(id) is alive at \(broker.host):\(broker.port); stop it before "
                         + "unregistering it"
-                    : "broker \(id) is silent, but not fenced yet; try again in a moment")
+                    : "broker \(id) has stopped sending heartbeats but is not fenced yet; try again shortly"
+            )
         }
         let hosted = image.partitions(on: id)
         guard hosted.isEmpty else {

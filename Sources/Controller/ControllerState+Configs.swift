@@ -3,15 +3,15 @@ package import Essentials
 internal import HashTreeCollections
 package import Metadata
 
-/// One change to one config, as a user asks for it (KIP-339).
+/// An incremental change to one config (KIP-339).
 package struct ConfigAlteration: Equatable, Sendable {
     package enum Operation: Equatable, Sendable {
         case set(String)
-        /// Back to the default.
+        /// Reverts to the default.
         case delete
         /// Adds items to a list.
         case append(String)
-        /// Takes items from a list.
+        /// Removes items from a list.
         case subtract(String)
     }
 
@@ -25,9 +25,9 @@ package struct ConfigAlteration: Equatable, Sendable {
 }
 
 extension ControllerState {
-    /// Changes configs of a topic, of a broker, or of the cluster: all of them or none.
+    /// Changes configs of a topic, a broker or the cluster atomically.
     ///
-    /// What they mean for leaders and in-sync replicas happens in the same decision.
+    /// The result includes the partition changes that follow from them.
     package func alterConfigs(
         of resource: ConfigResource, _ alterations: [ConfigAlteration]
     ) throws(Failure) -> ControllerResult<Void> {
@@ -35,7 +35,7 @@ extension ControllerState {
         if case .topic(let topic) = resource,
             alterations.contains(where: { $0.name == Settings.all.cleanupPolicy.name })
         {
-            try InternalTopics.protect(topic, from: "have another cleanup.policy than compact")
+            try InternalTopics.protect(topic, from: "have a cleanup.policy other than compact")
         }
         var names: Set<String> = []
         var changes: [ConfigChange] = []
@@ -57,9 +57,7 @@ extension ControllerState {
         return draft.result(())
     }
 
-    /// Refuses a decision of `alterConfigs` that takes a partition below `min.insync.replicas` (C19).
-    ///
-    /// Such a partition accepts `acks=all` writes now, and would reject them afterwards.
+    /// C19: rejects a result of `alterConfigs` that takes a writable partition below `min.insync.replicas`.
     package func checkPartitionsStayWritable(after result: ControllerResult<Void>) throws(Failure) {
         let name = Settings.all.minInSyncReplicas.name
         let changesMinimum = result.records.contains { record in
@@ -80,7 +78,7 @@ extension ControllerState {
             }
         }
         guard blocked > 0 else { return }
-        // X8: whoever may alter the cluster's configs need not be allowed to describe these topics.
+        // X8: the error names no topics, because the caller may not be allowed to describe them.
         throw Failure(
             .invalidConfig,
             "\(blocked) \(blocked == 1 ? "partition" : "partitions") would have fewer in-sync replicas than "
@@ -89,7 +87,7 @@ extension ControllerState {
         )
     }
 
-    /// The value to write down; `nil` to have none.
+    /// Returns the value to store; `nil` to delete the config.
     private func newValue(
         of definition: ConfigDefinition, for resource: ConfigResource,
         _ operation: ConfigAlteration.Operation
@@ -103,9 +101,9 @@ extension ControllerState {
         case .append(let items), .subtract(let items):
             guard case .listOf = definition.values else {
                 throw Failure(
-                    .invalidConfig, "\(definition.name) is no list; set it or delete it")
+                    .invalidConfig, "\(definition.name) is not a list; set it or delete it")
             }
-            // Items that make no sense are not passed over just because they change nothing.
+            // Invalid items are rejected even if they would change nothing.
             if let problem = definition.problem(with: items) {
                 throw Failure(.invalidConfig, problem)
             }
@@ -120,7 +118,7 @@ extension ControllerState {
             guard !list.isEmpty else {
                 throw Failure(
                     .invalidConfig,
-                    "nothing would be left of \(definition.name); it takes "
+                    "\(definition.name) would be empty; it takes "
                         + definition.values.configDescription)
             }
             value = list.joined(separator: ",")
@@ -131,7 +129,7 @@ extension ControllerState {
         return value
     }
 
-    /// Configs that contradict each other.
+    /// Rejects configs that contradict each other.
     private func check(
         _ image: MetadataImage, _ resource: ConfigResource
     ) throws(Failure) {
@@ -150,7 +148,7 @@ extension ControllerState {
 }
 
 extension ConfigDefinition {
-    /// The config of that name, if it may be changed for `resource`.
+    /// Returns the definition of `name`, or throws if it cannot be set for `resource`.
     static func checked(
         _ name: String, for resource: ConfigResource
     ) throws(Failure) -> ConfigDefinition {
@@ -193,10 +191,10 @@ extension MetadataImage {
 }
 
 extension MetadataDraft {
-    /// Writes configs down, and settles what they change.
+    /// Appends config changes and the partition changes that they cause.
     ///
-    /// - `min.insync.replicas` that falls ends the eligibility of replicas outside the ISR: what the
-    ///   ISR may now commit alone they lack. That comes before the config, should the rest get lost.
+    /// Lowering `min.insync.replicas` can empty the ELR, whose members will lack what the smaller ISR commits (C8). The
+    /// partition changes come first, so that the state is safe if later batches are lost.
     mutating func change(configs changes: [ConfigChange]) {
         let decisive = changes.first { $0.name == Settings.all.minInSyncReplicas.name }
         let affected = decisive.map { unsettledPartitions(under: $0.resource) } ?? []

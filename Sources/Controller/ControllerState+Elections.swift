@@ -3,15 +3,15 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// What an operator wants to be led by others.
+/// An operator's request to elect partition leaders.
 package struct ElectionRequest: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         case preferred
-        /// By a replica that may lack committed records, where no other is left.
+        /// Elects a replica that may lack committed records, if no eligible one is available.
         case unclean
     }
 
-    /// A partition by its topic's name.
+    /// A partition, identified by topic name.
     package struct Partition: Hashable, Sendable {
         package var topic: String
         package var partition: Int32
@@ -23,9 +23,9 @@ package struct ElectionRequest: Equatable, Sendable {
     }
 
     package var kind: Kind
-    /// Empty for all that another replica leads than the preferred one.
+    /// Empty for all partitions that are not led by their preferred replica.
     package var partitions: [Partition]
-    /// Where the logs of replicas end, for unclean elections.
+    /// The log ends of the replicas, for unclean elections.
     package var logEnds: [Partition: [NodeID: LogEnd]]
 
     package init(
@@ -40,17 +40,15 @@ package struct ElectionRequest: Equatable, Sendable {
 
 package struct ElectionOutcome: Sendable {
     package var partition: ElectionRequest.Partition
-    /// Why there was no election; `nil` if there was.
+    /// Why no election took place; `nil` on success.
     package var refusal: Failure?
     package var leader: NodeID?
 }
 
 extension ControllerState {
-    // MARK: By itself
+    // MARK: Automatic elections
 
-    /// Gives leaderships back to preferred replicas, if it is time for that.
-    ///
-    /// - Parameter limit: the most at a time.
+    /// Elects up to `limit` preferred leaders if the imbalance check interval has passed.
     package mutating func balanceLeaders(
         limit: Int, now: MonotonicTime
     ) -> ControllerResult<Int> {
@@ -91,9 +89,9 @@ extension ControllerState {
         return draft.result(count)
     }
 
-    /// Lets preferred replicas that are in sync and ready lead again, at most `limit` of them.
+    /// Elects up to `limit` preferred replicas that are in sync and ready.
     ///
-    /// - Parameter percentage: how much of its leaderships a broker may lack without getting them back.
+    /// - Parameter percentage: the leader imbalance per broker that is tolerated.
     package func electPreferred(limit: Int, percentage: Int64 = 0) -> ControllerResult<Int> {
         var draft = MetadataDraft(image: image, options: options)
         draft.reason = .preferred
@@ -106,7 +104,7 @@ extension ControllerState {
         return draft.result(candidates.count)
     }
 
-    /// Brokers of whose leaderships others have more than this share.
+    /// Returns the brokers whose leader imbalance exceeds `percentage`.
     private func brokersLacking(moreThan percentage: Int64) -> Set<NodeID> {
         var missing: [NodeID: Int] = [:]
         for id in image.displaced {
@@ -120,20 +118,21 @@ extension ControllerState {
             }.keys)
     }
 
-    // MARK: For an operator
+    // MARK: Requested elections
 
-    /// Elects leaders because somebody asks for it; each partition stands for itself.
+    /// Runs the requested elections; each partition succeeds or fails independently.
     package func electLeaders(
         _ request: ElectionRequest
     ) throws(Failure) -> ControllerResult<[ElectionOutcome]> {
         guard request.partitions.count <= Settings.maxPartitions else {
             throw Failure(
                 .invalidRequest,
-                "leaders of \(Settings.maxPartitions) partitions are elected at once at most")
+                "a request may elect leaders for at most \(Settings.maxPartitions) partitions")
         }
         guard request.kind == .preferred || !request.partitions.isEmpty else {
             throw Failure(
-                .invalidRequest, "say which partitions may lose records by an unclean election")
+                .invalidRequest,
+                "an unclean election may lose records, so it must name its partitions")
         }
         var draft = MetadataDraft(image: image, options: options)
         draft.maySplit = true
@@ -170,12 +169,13 @@ extension ControllerState {
             return
         }
         guard state.leader != preferred else {
-            throw Failure(.electionNotNeeded, "broker \(preferred), its preferred leader, leads it")
+            throw Failure(
+                .electionNotNeeded, "its preferred leader, broker \(preferred), already leads it")
         }
         guard !state.isBeingReassigned else {
             throw Failure(
                 .preferredLeaderNotAvailable,
-                "it is being reassigned, and is led by its new preferred leader at the end of that")
+                "it is being reassigned; its new preferred leader takes over when that completes")
         }
         guard state.isr.contains(preferred), draft.image.isActive(preferred) else {
             throw Failure(
@@ -195,7 +195,8 @@ extension ControllerState {
     ) throws(Failure) {
         guard let state = draft.image.partition(id) else { return }
         if let leader = state.leader {
-            throw Failure(.electionNotNeeded, "broker \(leader) leads it, and nothing is lost")
+            throw Failure(
+                .electionNotNeeded, "broker \(leader) leads it, so no unclean election is needed")
         }
         let live = state.replicas.filter {
             draft.image.isActive($0) && !state.offlineReplicas.contains($0)

@@ -3,11 +3,11 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// The levels of `metadata.version` that nodes said they support, as far as they were heard from.
+/// The levels of `metadata.version` that nodes have reported as supported.
 package struct HeardLevels: Equatable, Sendable {
-    /// Every voter of the quorum; `nil` for one that has not been heard from.
+    /// Every voter of the quorum; `nil` for one that has not reported.
     package var voters: [NodeID: ClosedRange<Int32>?]
-    /// Whoever else was heard from, brokers above all.
+    /// The other nodes that have reported, mainly brokers.
     package var observers: [NodeID: ClosedRange<Int32>]
 
     package init(
@@ -33,7 +33,7 @@ package struct FeatureDescription: Equatable, Sendable {
     package var name: String
     /// `nil` before the first is set.
     package var finalizedLevel: Int32?
-    /// The levels that every node heard from supports; `nil` when they have none in common.
+    /// The levels that all reporting nodes support; `nil` if they have none in common.
     package var supportedLevels: ClosedRange<Int32>?
 
     package init(
@@ -112,19 +112,19 @@ extension ControllerState {
         }
         guard level >= current else {
             throw fail(
-                "\(name) is at level \(current), and never goes back: records of that level may be "
-                    + "written already")
+                "\(name) is at level \(current) and cannot be downgraded: records of that level may "
+                    + "already have been written")
         }
         if level == current { return level }
         guard own.contains(level) else {
             throw fail(
-                "\(name) \(level) is beyond this release, which supports \(own.text); "
+                "\(name) \(level) is not supported by this release, which supports \(own.text); "
                     + "upgrade every node first")
         }
         for node in nodes {
             guard let levels = node.levels else {
                 throw fail(
-                    "\(node.what) has not said which levels of \(name) it supports; "
+                    "\(node.what) has not reported which levels of \(name) it supports; "
                         + "\(node.remedy)")
             }
             guard levels.contains(level) else {
@@ -136,7 +136,7 @@ extension ControllerState {
         return level
     }
 
-    /// A node that must understand what is written, and what it supports as far as that is known.
+    /// A node that must be able to read the metadata, and the levels that it supports, if known.
     private struct NodeLevels {
         var id: NodeID
         var isBroker: Bool

@@ -3,12 +3,12 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// A wish for more partitions of a topic.
+/// A request to add partitions to a topic.
 package struct TopicGrowth: Equatable, Sendable {
     package var name: String
-    /// How many the topic is to have in the end.
+    /// The total partition count to reach.
     package var partitions: Int
-    /// Brokers of each new partition, the preferred leader first; empty to have them chosen.
+    /// The replicas of each new partition, preferred leader first; empty for automatic placement.
     package var assignments: [[NodeID]]
 
     package init(name: String, partitions: Int, assignments: [[NodeID]] = []) {
@@ -26,8 +26,7 @@ package struct GrownTopic: Equatable, Sendable {
 extension ControllerState {
     /// Adds partitions to a topic.
     ///
-    /// There are never fewer than before: their records could not be given to others without changing offsets
-    /// and order.
+    /// The count cannot be reduced: moving records to other partitions would change their offsets and order.
     package func createPartitions(
         _ growth: TopicGrowth
     ) throws(Failure) -> ControllerResult<GrownTopic> {
@@ -48,7 +47,7 @@ extension ControllerState {
         guard growth.partitions <= Settings.maxPartitions else {
             throw Failure(
                 .invalidPartitions,
-                "a topic has \(Settings.maxPartitions) partitions at most, not \(growth.partitions)"
+                "a topic may have at most \(Settings.maxPartitions) partitions, not \(growth.partitions)"
             )
         }
         var draft = MetadataDraft(image: image, options: options)
@@ -70,12 +69,12 @@ extension ControllerState {
             GrownTopic(partitions: growth.partitions, created: growth.partitions - count))
     }
 
-    /// Where the new partitions go.
+    /// Returns the replicas of each new partition.
     private func assignments(
         of growth: TopicGrowth, _ topic: TopicImage
     ) throws(Failure) -> [[NodeID]] {
         let new = growth.partitions - topic.partitions.count
-        // All partitions were made alike; a reassignment may have changed some since.
+        // All partitions start with the same replication factor, though a reassignment may have changed some.
         let replicas = topic.partitions.first?.finalReplicas.count ?? 1
         guard growth.assignments.isEmpty else {
             guard growth.assignments.count == new else {

@@ -5,7 +5,7 @@ internal import Metadata
 
 /// Internal topics get their intended replicas and configs without an operator (C17).
 extension ControllerState {
-    /// Makes internal topics compacted again; `nil` if they all are.
+    /// Restores compaction on internal topics; returns `nil` if all are compacted.
     ///
     /// Earlier releases restored them without compaction, and a client may have created one.
     package func repairInternalConfigs() -> ControllerResult<[String]>? {
@@ -24,9 +24,9 @@ extension ControllerState {
         return draft.result(topics)
     }
 
-    /// Begins to add replicas to internal partitions that have fewer than intended; `nil` if none can be added now.
+    /// Starts adding replicas to internal partitions that have too few; returns `nil` if none can be added now.
     ///
-    /// These are ordinary reassignments, and `giveUpMoves` ends those whose new broker does not come back.
+    /// These are ordinary reassignments, which `cancelStuckMoves` cancels if the new broker stays down.
     package mutating func growInternalTopics(
         now: MonotonicTime
     ) -> ControllerResult<[ReassignmentPlanner.Move]>? {
@@ -50,13 +50,13 @@ extension ControllerState {
         // Neither step fails: there are `factor` brokers that take replicas, and the level allows reassignments.
         guard let moves = try? planner.setReplicationFactor(factor, of: Set(InternalTopics.all))
         else { return nil }
-        balance.cause = ", as internal topics get more replicas"
+        balance.cause = ", to add replicas to internal topics"
         return try? start(moves)
     }
 
-    /// The replicas that each internal partition is to have where there are enough brokers.
+    /// The intended replication factor of internal topics, given enough brokers.
     ///
-    /// `nil` until every active broker has reported its configuration: one of them may ask for fewer than the default.
+    /// `nil` until every active broker has reported its configuration: one of them may ask for less than the default.
     var internalReplicationFactor: Int? {
         let reports = image.activeBrokers.map(readiness.report(of:))
         guard !reports.isEmpty, !reports.contains(nil) else { return nil }

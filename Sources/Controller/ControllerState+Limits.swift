@@ -3,7 +3,7 @@ internal import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// The limit on partitions, for the cluster and for each principal (X5). It counts replicas, which are what takes memory.
+/// X5: limits on partitions, per cluster and per principal; they count replicas, since each takes memory.
 extension ControllerState {
     private static let setting = Settings.all.maxBrokerPartitions.name
 
@@ -16,14 +16,14 @@ extension ControllerState {
     }
 
     private func limit(of owner: Principal) -> Int {
-        // Below that level every topic is the anonymous principal's, as it is without security.
+        // Without authorization, or below that level, the anonymous principal owns every topic.
         let isEverybody =
             options.node.authorization != .enforce || image.featureLevel < MetadataFeatures.owners
         return owner == .anonymous && isEverybody
             ? clusterLimit : clusterLimit * settings.maxPercentPerPrincipal / 100
     }
 
-    /// Refuses replicas that do not fit, before they are placed.
+    /// Rejects replicas that would exceed a limit, before they are placed.
     ///
     /// - Throws: `POLICY_VIOLATION`.
     func checkLimits(adding count: Int, to topic: String, of owner: Principal) throws(Failure) {
@@ -34,7 +34,7 @@ extension ControllerState {
         }
     }
 
-    /// The same for explicit assignments, which must not overload a single broker either.
+    /// Checks explicit assignments, which must also respect the limit per broker.
     func checkLimits(
         adding assignments: [[NodeID]], to topic: String, of owner: Principal
     ) throws(Failure) {
@@ -52,7 +52,7 @@ extension ControllerState {
         }
     }
 
-    /// A finding from nine tenths of a limit on.
+    /// Health findings for limits that are at least 90 % used.
     var limitProblems: [String] {
         guard !image.brokers.isEmpty else { return [] }
         guard replicaCount * 10 < clusterLimit * 9 else { return [clusterUsage] }

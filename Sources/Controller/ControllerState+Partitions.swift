@@ -2,7 +2,7 @@ package import Essentials
 internal import HashTreeCollections
 package import Metadata
 
-/// A leader's wish to change the ISR of partitions it leads.
+/// A leader's request to change the ISR of its partitions.
 package struct AlterPartitionRequest: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var broker: NodeID
@@ -42,19 +42,17 @@ package struct AlterPartitionRequest: Equatable, Sendable {
     }
 }
 
-/// What became of one wish.
+/// The result of one proposed ISR change.
 package struct AlterPartitionOutcome: Equatable, Sendable {
     package var id: TopicPartition
     /// `nil` when it was accepted.
     package var error: ErrorCode?
-    /// The partition as it is now; `nil` when there is none.
+    /// The current state; `nil` if the partition does not exist.
     package var state: PartitionState?
 }
 
 extension ControllerState {
-    /// Changes ISRs as their leaders see them.
-    ///
-    /// Each change is accepted or refused by itself.
+    /// Applies the ISR changes that a leader proposes, accepting or rejecting each independently.
     package func alterPartition(
         _ request: AlterPartitionRequest
     ) throws(Failure) -> ControllerResult<[AlterPartitionOutcome]> {
@@ -64,9 +62,8 @@ extension ControllerState {
                 "broker \(request.broker) is not registered with epoch \(request.epoch)")
         }
         var draft = MetadataDraft(image: image, options: options, readiness: readiness)
-        // Each change stands for itself.
         draft.maySplit = true
-        // What else follows from another ISR is the end of a reassignment.
+        // The only leader change that an ISR change can cause is the completion of a reassignment.
         draft.reason = .reassigned
         var outcomes: [AlterPartitionOutcome] = []
         for change in request.changes {
@@ -81,12 +78,13 @@ extension ControllerState {
         return draft.result(outcomes)
     }
 
+    /// C11: a change needs the exact leader, both epochs, and active members with their current broker epochs.
     private func refusal(
         of change: AlterPartitionRequest.Change, by broker: NodeID, in image: MetadataImage
     ) -> ErrorCode? {
         guard image.topics[change.id.topic] != nil else { return .unknownTopicID }
         guard let state = image.partition(change.id) else { return .unknownTopicOrPartition }
-        // It has seen what we have not: another controller must be the active one.
+        // The broker has seen newer metadata, so another controller must be active.
         if change.leaderEpoch > state.leaderEpoch { return .notController }
         if change.leaderEpoch < state.leaderEpoch { return .fencedLeaderEpoch }
         if state.leader != broker { return .notLeaderOrFollower }

@@ -2,9 +2,9 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// What only the active controller knows to be wrong, for `millrace cluster health`.
+/// The findings of `millrace cluster health` that only the active controller can detect.
 extension ControllerState {
-    /// Each finding is a sentence that names its subject and the next step.
+    /// H1: each finding names its subject and the next step.
     package func problems(now: MonotonicTime) -> [HealthFinding] {
         let others = internalTopicProblems + reassignmentProblems + limitProblems
         return brokerProblems(now: now) + others.map { HealthFinding($0) }

@@ -2,7 +2,7 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// Producer ids that one broker, and nobody else ever, may give to producers.
+/// A range of producer ids reserved for one broker.
 package struct ProducerIDBlock: Equatable, Sendable {
     package var first: Int64
     package var count: Int32
@@ -16,7 +16,7 @@ package struct ProducerIDBlock: Equatable, Sendable {
 }
 
 extension ControllerState {
-    /// Gives a broker the next block of producer ids (KIP-730).
+    /// Allocates the next block of producer ids to a broker (KIP-730).
     package func allocateProducerIDs(
         broker id: NodeID, epoch: BrokerEpoch
     ) throws(Failure) -> ControllerResult<ProducerIDBlock> {
@@ -27,9 +27,10 @@ extension ControllerState {
         let first = image.nextProducerID
         let (next, isOver) = first.addingReportingOverflow(Int64(ProducerIDBlock.size))
         guard !isOver else {
-            throw Failure(.unknownServerError, "all producer ids have been given out")
+            throw Failure(.unknownServerError, "the producer ids are exhausted")
         }
         var draft = MetadataDraft(image: image, options: options)
+        // C14: no block is issued twice, because the reply waits until this record is committed.
         draft.append(.producerIDs(broker: id, epoch: epoch, next: next))
         return draft.result(ProducerIDBlock(first: first, count: ProducerIDBlock.size))
     }

@@ -3,7 +3,7 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// The wish that a partition has other replicas.
+/// A request to change the replicas of a partition (KIP-455).
 package struct ReassignmentRequest: Equatable, Sendable {
     /// What the request does to `PartitionState.isPinned` (C18).
     package enum Pinning: Equatable, Sendable {
@@ -16,8 +16,7 @@ package struct ReassignmentRequest: Equatable, Sendable {
     }
 
     package var partition: ElectionRequest.Partition
-    /// Those that it is to have in the end, the preferred leader first; empty to have those back that it had before
-    /// the reassignment that is under way.
+    /// The target replicas, preferred leader first; empty to cancel the reassignment in progress.
     package var replicas: [NodeID]
     package var pinning: Pinning
 
@@ -30,23 +29,23 @@ package struct ReassignmentRequest: Equatable, Sendable {
 
 package struct ReassignmentOutcome: Sendable {
     package var partition: ElectionRequest.Partition
-    /// Why nothing was changed; `nil` if it has begun, or ended.
+    /// Why nothing changed; `nil` on success.
     package var refusal: Failure?
 }
 
 extension ControllerState {
-    /// Begins to give partitions other replicas, or ends that; each is done or refused by itself.
+    /// Starts or cancels reassignments, accepting or rejecting each independently.
     ///
-    /// From here on it goes by itself, across changes of controllers: a replica that is added copies the log, its
-    /// leader lets it into the ISR, and with the last of them `PartitionUpdate` takes those away that are to go.
-    /// - Parameter isBalancing: nobody has asked for it: it evens out the load.
+    /// A reassignment then proceeds from the metadata alone, across controller failovers: new replicas catch up and
+    /// join the ISR, and `PartitionUpdate` removes the old ones when the last has joined.
+    /// - Parameter isBalancing: whether the load balancer, not an operator, requests the moves.
     package func reassign(
         _ wishes: [ReassignmentRequest], isBalancing: Bool = false
     ) throws(Failure) -> ControllerResult<[ReassignmentOutcome]> {
         guard wishes.count <= Settings.maxPartitions else {
             throw Failure(
                 .invalidRequest,
-                "\(Settings.maxPartitions) partitions are reassigned by one call at most")
+                "a request may reassign at most \(Settings.maxPartitions) partitions")
         }
         var draft = MetadataDraft(image: image, options: options, readiness: readiness)
         draft.maySplit = true
@@ -89,7 +88,7 @@ extension ControllerState {
     ) throws(Failure) {
         if wish.pinning == .release {
             guard !wish.replicas.isEmpty else { return }
-            throw Failure(.invalidRequest, "a release changes no replicas; give none")
+            throw Failure(.invalidRequest, "a request to unpin a partition must not list replicas")
         }
         let settled = state.settledReplicas
         guard !wish.replicas.isEmpty else {
@@ -99,7 +98,7 @@ extension ControllerState {
             return try checkAbandons(state.addingReplicas, of: state, wish, in: image)
         }
         guard Set(wish.replicas).count == wish.replicas.count else {
-            throw Failure(.invalidRequest, "a broker is named twice")
+            throw Failure(.invalidRequest, "a broker is listed twice")
         }
         for broker in wish.replicas where !settled.contains(broker) {
             guard let registration = image.brokers[broker] else {
@@ -109,7 +108,7 @@ extension ControllerState {
             guard registration.isActive else {
                 throw Failure(
                     .invalidRequest,
-                    "broker \(broker) is not serving; start it before it gets replicas")
+                    "broker \(broker) is not active; start it before assigning replicas to it")
             }
             guard !image.isCordoned(broker) else {
                 throw Failure(
@@ -122,9 +121,9 @@ extension ControllerState {
             state.addingReplicas.filter { !wish.replicas.contains($0) }, of: state, wish, in: image)
     }
 
-    /// Refuses to take replicas away that were added so far, if too few in-sync ones would be left without them.
+    /// C19: rejects dropping newly added replicas if too few in-sync replicas would remain.
     ///
-    /// Brokers of the old ones may have died since.
+    /// The brokers of the original replicas may have failed since the reassignment started.
     private func checkAbandons(
         _ abandoned: [NodeID], of state: PartitionState, _ wish: ReassignmentRequest,
         in image: MetadataImage
@@ -132,7 +131,7 @@ extension ControllerState {
         guard abandoned.contains(where: { (state.isr + state.eligibleLeaderReplicas).contains($0) })
         else { return }
         let isr = state.isr.filter { !abandoned.contains($0) }
-        // An unproven replica may need one of those that would go, to compare its log with.
+        // An unproven replica may need one of the dropped replicas to compare its log with.
         let eligible = state.eligibleLeaderReplicas.filter {
             !abandoned.contains($0) && !state.unprovenReplicas.contains($0)
         }
@@ -141,9 +140,9 @@ extension ControllerState {
         guard isr.count >= min(minimum, state.isr.count), !isr.isEmpty || !eligible.isEmpty else {
             throw Failure(
                 .invalidRequest,
-                "of the replicas that it had, \(isr.isEmpty ? "none is" : "too few are") in sync; start the "
+                "\(isr.isEmpty ? "none" : "too few") of its original replicas are in sync; start the "
                     + "brokers \(state.settledReplicas.map(String.init).joined(separator: ", ")), or let the "
-                    + "reassignment come to its end")
+                    + "reassignment complete")
         }
     }
 }

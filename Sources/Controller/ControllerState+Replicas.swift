@@ -3,16 +3,16 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// What a broker found out about the logs of its replicas.
+/// A broker's report on the state of its replicas' logs.
 package struct ReplicaReport: Equatable, Sendable {
     package enum State: Equatable, Sendable {
-        /// It can't be used until something changes; what is on the disk may still be good.
+        /// The log is unusable for now, but its data may be intact.
         case offline
-        /// Committed records are known to be missing or bad.
+        /// Committed records are known to be missing or corrupt.
         case damaged
-        /// Its disk takes no more records; it can be read, and lead while nobody else could.
+        /// The disk is full; the replica can be read, and leads only if no other can.
         case full
-        /// It can be used again.
+        /// The log is usable again.
         case online
     }
 
@@ -20,11 +20,11 @@ package struct ReplicaReport: Equatable, Sendable {
         package var id: TopicPartition
         /// `nil` for one that this release does not know.
         package var state: State?
-        /// The newest leader epoch of its log, where that is later than the broker was told of.
+        /// The latest leader epoch in the log, if it is newer than the one in the broker's metadata.
         package var logEpoch: LeaderEpoch?
-        /// Everything that it had is gone with its disk, and it starts anew.
+        /// Whether the log was lost with its disk, so that the replica starts empty.
         package var isLost: Bool
-        /// Where its log ends; told while the partition has no leader and may get one that lacks records.
+        /// The log end; reported while the partition is leaderless and may elect a replica that lacks records.
         package var logEnd: LogEnd?
 
         package init(
@@ -51,23 +51,23 @@ package struct ReplicaReport: Equatable, Sendable {
 }
 
 package struct ReplicaReportReply: Equatable, Sendable {
-    /// One for each replica of the report, in its order; `nil` where it was taken.
+    /// One entry per reported replica, in order; `nil` where the report was accepted.
     package var errors: [ErrorCode?] = []
-    /// Replicas that were taken to be usable before, or to be unusable.
+    /// The numbers of replicas that this report took offline and brought online.
     package var newlyOffline = 0
     package var newlyOnline = 0
-    /// Of all replicas of the report, how many are damaged.
+    /// The number of reported replicas that are corrupt.
     package var damaged = 0
-    /// And how many have lost everything, and start anew.
+    /// The number of reported replicas that have lost their log.
     package var lost = 0
-    /// Partitions that this left without a leader.
+    /// The number of partitions that became leaderless.
     package var leaderless = 0
 }
 
 extension ControllerState {
-    /// Takes replicas that a broker can't use out of service, and those that it can use again back in.
+    /// Takes a broker's unusable replicas offline, and brings recovered ones back online.
     ///
-    /// Each replica of the report stands for itself. To repeat a report changes nothing.
+    /// Each replica is handled independently. Repeating a report changes nothing.
     package mutating func reportReplicas(
         _ report: ReplicaReport
     ) throws(Failure) -> ControllerResult<ReplicaReportReply> {
@@ -79,10 +79,9 @@ extension ControllerState {
         guard report.replicas.count <= Settings.maxPartitions else {
             throw Failure(
                 .invalidRequest,
-                "a report is about \(Settings.maxPartitions) replicas at most")
+                "a report may cover at most \(Settings.maxPartitions) replicas")
         }
         var draft = MetadataDraft(image: image, options: options, readiness: readiness)
-        // Each replica stands for itself.
         draft.maySplit = true
         var reply = ReplicaReportReply()
         reply.errors.reserveCapacity(report.replicas.count)
@@ -95,7 +94,7 @@ extension ControllerState {
         return draft.result(reply)
     }
 
-    /// - Returns: why it is refused, if it is.
+    /// Applies the report of one replica, and returns the error if it is rejected.
     private static func take(
         _ replica: ReplicaReport.Replica, of broker: NodeID, in draft: inout MetadataDraft,
         noting reply: inout ReplicaReportReply
@@ -121,7 +120,7 @@ extension ControllerState {
             update.offlineReplicas.removeAll { $0 == broker }
             if state != .online { update.offlineReplicas.append(broker) }
             if state == .damaged { update.damaged = broker }
-            // A report that comes late must not cost it what it has fetched since.
+            // A delayed report must not discredit the records that the replica has fetched since.
             if replica.isLost, isFenced || wasOffline { update.distrusted = broker }
         }
         switch state {

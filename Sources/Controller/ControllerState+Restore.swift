@@ -3,13 +3,13 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// A topic whose logs brokers have, and which the metadata have lost, as a whole or in part.
+/// A topic whose logs are on the brokers, but which the metadata has lost in whole or in part.
 package struct LostTopic: Equatable, Sendable {
     /// One broker's log of a partition.
     package struct Copy: Equatable, Sendable {
         package var partition: Int32
         package var broker: NodeID
-        /// The newest leader epoch that it knows of.
+        /// The latest leader epoch in the log.
         package var lastEpoch: LeaderEpoch
         package var endOffset: Offset
 
@@ -40,7 +40,7 @@ package struct RestoredTopic: Equatable, Sendable {
         package var leader: NodeID
         package var replicas: [NodeID]
         package var endOffset: Offset
-        /// There is no log of it, and it begins anew.
+        /// Whether no log was found, so that the partition starts empty.
         package var isNew: Bool
     }
 
@@ -48,19 +48,19 @@ package struct RestoredTopic: Equatable, Sendable {
     package var partitions: [Partition]
 }
 
-/// What the copies of one partition make of it.
+/// The state of one partition, derived from the brokers' logs.
 private struct RestoredPartition {
-    /// Every broker that has a copy, the leader first.
+    /// Every broker that has a log, the leader first.
     var replicas: [NodeID]
-    /// Those whose logs are all that the leader's is, the leader among them.
+    /// The brokers whose logs end where the leader's does, including the leader.
     var isr: [NodeID]
-    /// Above all that any copy knows of: a log with a later epoch than the metadata's serves nobody.
+    /// Above the epoch of every log, because a broker does not serve a log that is newer than its metadata.
     var leaderEpoch: LeaderEpoch
     var endOffset: Offset
 
-    /// The log of the last epoch leads, and of several the longest: it has all that was committed.
+    /// Elects the log with the latest epoch, then the longest: it has all committed records.
     ///
-    /// Among equals the number of the partition decides, so that not one broker leads them all.
+    /// Ties rotate by partition number, to spread the leaders.
     init?(_ copies: [LostTopic.Copy], partition: Int32) {
         guard
             let best = copies.max(by: {
@@ -79,10 +79,10 @@ private struct RestoredPartition {
 }
 
 extension ControllerState {
-    /// Makes a topic again, or its partitions' leader epochs, from what brokers say that they have.
+    /// Recreates a topic, or raises its leader epochs, from the logs that brokers report.
     ///
-    /// Nothing tells which configs it had: none of its records are removed until somebody sets them. An internal topic
-    /// gets the configs that it is created with (C17).
+    /// The original configs are unknown, so retention is disabled until an operator sets it. An internal topic gets its
+    /// usual configs (C17).
     package mutating func restoreTopic(
         _ topic: LostTopic
     ) throws(Failure) -> ControllerResult<RestoredTopic> {
@@ -93,13 +93,13 @@ extension ControllerState {
         }
         guard !image.deletedTopics.contains(topic.id) else {
             throw Failure(
-                .invalidRequest, "the topic with id \(topic.id) was deleted, and is not made again")
+                .invalidRequest, "the topic with id \(topic.id) was deleted and cannot be restored")
         }
         try Self.checkName(topic.name)
         guard image.topicIDs[topic.name] == nil else {
             throw Failure(
                 .topicAlreadyExists,
-                "there is another topic '\(topic.name)' by now; restore the old one under another name"
+                "another topic '\(topic.name)' exists now; restore the old one under another name"
                     + " with --as, or delete the new one first")
         }
         var draft = MetadataDraft(image: image, options: options)
@@ -145,18 +145,17 @@ extension ControllerState {
         return draft.result(RestoredTopic(name: topic.name, partitions: partitions))
     }
 
-    /// Where producer ids go on that no log can know; `nil` if they do so already.
+    /// Returns a next producer id that no restored log contains; `nil` if the current one is already safe.
     ///
-    /// The logs know producers of the old metadata. One that got the same id now would have its first
-    /// records taken for repetitions, and lost. New metadata count from 0, so a place that is chosen at
-    /// random, far above, is not met again, also not after another loss.
+    /// A producer that reused an id from the old metadata would have its first records dropped as duplicates. New
+    /// metadata counts from 0, so a random start far above avoids collisions, even after another loss.
     private mutating func unusedProducerIDs() -> Int64? {
         let first: Int64 = 1 << 40
         guard image.nextProducerID < first else { return nil }
         return Int64.random(in: first..<(1 << 61), using: &generator)
     }
 
-    /// What brokers say comes through a client, and may be anything.
+    /// Validates the reported logs, which are relayed by a client and untrusted.
     private func check(_ topic: LostTopic) throws(Failure) {
         func fail(_ reason: String) -> Failure { Failure(.invalidRequest, reason) }
         guard !topic.copies.isEmpty else { throw fail("no broker has a log of topic \(topic.id)") }
@@ -164,20 +163,24 @@ extension ControllerState {
         for copy in topic.copies {
             guard (0..<Int32(Settings.maxPartitions)).contains(copy.partition),
                 copy.lastEpoch >= .none, copy.lastEpoch.rawValue < .max - 1, copy.endOffset >= 0
-            else { throw fail("a copy of partition \(copy.partition) makes no sense") }
+            else {
+                throw fail(
+                    "a log of partition \(copy.partition) has an invalid partition, epoch or offset"
+                )
+            }
             guard seen.insert([copy.partition, copy.broker.rawValue]).inserted else {
                 throw fail("broker \(copy.broker) is listed twice for partition \(copy.partition)")
             }
             guard image.isActive(copy.broker) else {
                 throw fail(
-                    "broker \(copy.broker) has a log of partition \(copy.partition), and is not serving;"
+                    "broker \(copy.broker) has a log of partition \(copy.partition) but is not active;"
                         + " start it first")
             }
         }
     }
 
-    /// Lets the best logs lead where the metadata are older than the logs, as after a backup of the
-    /// controllers, or where they name nobody who could lead.
+    /// Elects the best logs where the metadata is older than the logs, as after restoring a backup, or lists no leader
+    /// candidate.
     private func restoreEpochs(
         of topic: TopicImage, _ copies: [Int32: [LostTopic.Copy]]
     ) throws(Failure) -> ControllerResult<RestoredTopic> {
@@ -203,7 +206,7 @@ extension ControllerState {
                             !restored.replicas.contains($0)
                         }, leaderEpoch: max(restored.leaderEpoch, state.leaderEpoch.next),
                         electionReason: .restored)))
-            // All that a reassignment has waited for may be in sync now, and then nobody would end it.
+            // The new ISR may complete a reassignment, and nothing else would trigger that.
             draft.settle(id) { $0.mayLeaderLackRecords = true }
             let settled = draft.image.partition(id)
             partitions.append(

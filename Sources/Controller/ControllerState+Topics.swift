@@ -5,14 +5,14 @@ internal import Metadata
 
 package struct NewTopic: Equatable, Sendable {
     package var name: String
-    /// Names this command, so that it may be repeated without creating another topic.
+    /// Identifies the request, so that a retry does not create a second topic.
     package var request: UniqueID?
     /// 0 takes the cluster's default.
     package var partitions: Int
     /// 0 takes the cluster's default.
     package var replicationFactor: Int
     package var configs: [String: String]
-    /// Brokers of each partition, the preferred leader first; instead of the two numbers.
+    /// The replicas of each partition, preferred leader first; an alternative to the two counts.
     package var assignments: [[NodeID]]
     /// The principal that its partitions count against.
     package var owner = Principal.anonymous
@@ -45,7 +45,7 @@ extension ControllerState {
         try Self.checkName(topic.name)
         if let known = image.topic(named: topic.name) {
             if topic.request != nil, known.request == topic.request {
-                // The answer to the first such command was lost on its way.
+                // A retry: the response to the first attempt was lost.
                 let draft = MetadataDraft(image: image, options: options)
                 return draft.result(
                     CreatedTopic(
@@ -54,7 +54,7 @@ extension ControllerState {
             }
             throw Failure(
                 .topicAlreadyExists,
-                "there is already a topic '\(topic.name)'; take another name, or delete it first")
+                "there is already a topic '\(topic.name)'; choose another name, or delete it first")
         }
         try ConfigDefinition.validate(topicConfigs: topic.configs)
         var topic = topic
@@ -62,8 +62,7 @@ extension ControllerState {
         let assignments =
             topic.assignments.isEmpty ? try place(topic) : try checkAssignments(of: topic)
 
-        // Never the caller's choice: a repetition that comes late, after the topic was deleted, must
-        // not give the id to another topic (C12).
+        // C12: topics are their ids. The caller never chooses the id, or a late retry after a deletion could reuse it.
         var id = TopicID.random(using: &generator)
         while image.topics[id] != nil { id = TopicID.random(using: &generator) }
         var draft = MetadataDraft(image: image, options: options)
@@ -89,7 +88,7 @@ extension ControllerState {
             throw Failure(
                 .recordListTooLarge,
                 "\(assignments.count) partitions with their replicas and configs are too many to be "
-                    + "created at once; take fewer partitions, or fewer replicas")
+                    + "created at once; use fewer partitions or fewer replicas")
         }
         return draft.result(
             CreatedTopic(
@@ -120,9 +119,7 @@ extension ControllerState {
 
     /// Deletes a topic and its configs.
     ///
-    /// A later topic of that name is another one.
-    ///
-    /// - Parameter expected: The id that the topic must have; if no topic has it, it was deleted before.
+    /// - Parameter expected: the id that the topic must have; if no topic has it, the deletion has already happened.
     package func deleteTopic(
         named name: String, id expected: TopicID? = nil
     ) throws(Failure) -> ControllerResult<TopicID> {
@@ -130,7 +127,7 @@ extension ControllerState {
         if let expected, image.topics[expected]?.name != name {
             guard image.topics[expected] == nil else {
                 throw Failure(
-                    .inconsistentTopicID, "topic id \(expected) is not that of '\(name)'")
+                    .inconsistentTopicID, "topic id \(expected) does not belong to '\(name)'")
             }
             return MetadataDraft(image: image, options: options).result(expected)
         }
@@ -144,23 +141,23 @@ extension ControllerState {
         return draft.result(id)
     }
 
-    /// What the log of the metadata is called, as if it were a topic.
+    /// The topic name of the metadata log.
     private static let reservedName = "__cluster_metadata"
 
-    /// Refuses what can't be the name of a topic.
+    /// Rejects an invalid topic name.
     package static func checkName(_ name: String) throws(Failure) {
         func fail(_ reason: String) -> Failure {
             Failure(.invalidTopicException, reason)
         }
         if name.isEmpty { throw fail("a topic needs a name") }
         if name == "." || name == ".." { throw fail("a topic can't be named '\(name)'") }
-        // Its first partition's folder would be that of the nodes' own log.
+        // Its first partition would share a directory with the metadata log.
         if name == Self.reservedName {
-            throw fail("topic name '\(name)' is reserved; take another")
+            throw fail("topic name '\(name)' is reserved; choose another")
         }
         guard name.utf8.count <= 249 else {
             throw fail(
-                "a topic's name has 249 characters at most, this one has \(name.utf8.count)")
+                "a topic name may have at most 249 characters; this one has \(name.utf8.count)")
         }
         let isLegal = name.utf8.allSatisfy { byte in
             switch byte {
@@ -188,8 +185,8 @@ extension ControllerState {
                     + "partitions, not \(partitions)")
         }
         let brokers = try brokersForReplicas()
-        // A topic keeps the number of its replicas for good, so brokers that are away for a moment count, too. They get
-        // only those replicas for which too few others serve.
+        // The replication factor is permanent, so brokers that are temporarily down count too. They get replicas only
+        // where too few brokers are active.
         let absent = image.brokers.keys.filter { !image.isActive($0) && !image.isCordoned($0) }
             .sorted()
         let replicas =
@@ -209,7 +206,7 @@ extension ControllerState {
         }
     }
 
-    /// The brokers that may be given replicas, by id; never none.
+    /// Returns the brokers that may get new replicas, sorted by id; never empty.
     func brokersForReplicas() throws(Failure) -> [ReplicaPlacement.Candidate] {
         let active = image.activeBrokers
         let brokers = active.filter { !image.isCordoned($0.id) }
@@ -217,8 +214,8 @@ extension ControllerState {
             throw Failure(
                 .invalidReplicationFactor,
                 active.isEmpty
-                    ? "no broker is serving (\(image.brokers.count) registered); start some first"
-                    : "every broker that serves is cordoned, and gets nothing new; see: millrace cluster "
+                    ? "no broker is active (\(image.brokers.count) registered); start some first"
+                    : "every active broker is cordoned and gets no new replicas; see: millrace cluster "
                         + "uncordon")
         }
         return brokers.map { broker in
@@ -235,7 +232,7 @@ extension ControllerState {
         guard replicationFactor >= 1, replicationFactor <= brokers.count else {
             throw Failure(
                 .invalidReplicationFactor,
-                "replication factor \(replicationFactor) needs as many serving brokers; there are "
+                "replication factor \(replicationFactor) needs as many active brokers; there are "
                     + "\(brokers.count)"
                     + (brokers.count < image.activeBrokers.count ? " that are not cordoned" : ""))
         }
@@ -266,7 +263,7 @@ extension ControllerState {
         return topic.assignments
     }
 
-    /// Checks the brokers that somebody has chosen for new partitions.
+    /// Validates explicit replica assignments for new partitions.
     func check(
         _ assignments: [[NodeID]], firstPartition: Int, replicas size: Int
     ) throws(Failure) {
@@ -287,7 +284,7 @@ extension ControllerState {
                 throw fail("names broker \(cordoned), which is cordoned")
             }
             guard replicas.contains(where: image.isActive) else {
-                throw fail("names no broker that is serving")
+                throw fail("names no active broker")
             }
         }
     }

@@ -3,23 +3,22 @@ package import Essentials
 internal import HashTreeCollections
 package import Metadata
 
-/// The active controller's mind: the speculative image, and who was heard from when.
+/// The state of the active controller: the speculative image and the brokers' sessions.
 ///
-/// A command checks itself against the *speculative* image, which holds what is proposed and not
-/// yet committed, and returns records. Only `adopt` moves the image on. Commands touch nothing but
-/// sessions, which are soft: a new active controller starts without any and gives every broker that
-/// the log calls unfenced a full session to prove itself in.
+/// A command validates against the *speculative* image, which includes proposed but uncommitted records, and returns
+/// records. Only `adopt` advances the image. Commands mutate only soft state: a new active controller starts without
+/// it, and grants every unfenced broker a full session.
 package struct ControllerState: Sendable {
-    /// What is known of a broker from what it says, and not from the log.
+    /// A broker's session, known from heartbeats and not from the log.
     struct Session: Sendable {
         var epoch: BrokerEpoch
-        /// The moment at which the session is over unless a heartbeat comes.
+        /// When the session expires unless a heartbeat arrives.
         var deadline: MonotonicTime
-        /// End, exclusive, of the metadata that the broker has applied.
+        /// The end offset, exclusive, of the metadata that the broker has applied.
         var appliedOffset: Offset = 0
-        /// End of the records that moved its leaderships away for a controlled shutdown.
+        /// The end offset of the leader moves for its controlled shutdown.
         var shutdownOffset: Offset?
-        /// Other processes that have asked for the broker's id.
+        /// Other processes that have tried to register with the broker's id.
         var rivals = RegistrationRivals()
     }
 
@@ -30,13 +29,13 @@ package struct ControllerState: Sendable {
     var readiness = BrokerReadiness()
     var flushPolicyChanges = FlushPolicyChanges()
     var logComparisons = LogComparisons()
-    /// When leaderships were last given back to preferred replicas.
+    /// When preferred leaders were last elected automatically.
     var balancedAt: MonotonicTime
     package internal(set) var balance: LoadBalance
     package internal(set) var generator: SeededGenerator
     private var lastCheck: MonotonicTime
 
-    /// Takes over at `now` with the image of everything committed.
+    /// Starts as the active controller, with the committed image.
     package init(
         image: MetadataImage, options: ControllerOptions, now: MonotonicTime,
         generator: SeededGenerator
@@ -53,29 +52,29 @@ package struct ControllerState: Sendable {
         }
     }
 
-    /// Makes a decision part of the speculation.
+    /// Applies a result to the speculative image.
     ///
-    /// Its batches must be proposed, with nothing in between, before another command runs.
+    /// Its batches must be proposed, back to back, before another command runs.
     package mutating func adopt<Reply>(_ result: ControllerResult<Reply>) {
         invariant(
             result.image.nextOffset == image.nextOffset
                 + Int64(result.batches.reduce(0) { $0 + $1.count }),
-            "a decision made at another offset than \(image.nextOffset)")
+            "a result was computed at an offset other than \(image.nextOffset)")
         flushPolicyChanges.note(result.batches.joined(), in: image, now: lastCheck)
         image = result.image
     }
 
-    /// The reply of a decision, without anything that it would change.
+    /// Returns a result's reply without its records, for validate-only requests.
     package func checkOnly<Reply>(_ result: ControllerResult<Reply>) -> ControllerResult<Reply> {
         ControllerResult(batches: [], reply: result.reply, elections: [], image: image)
     }
 
-    /// Follows the log's end past records that are not the controller's own.
+    /// Advances past records that the controller did not write.
     package mutating func advance(to offset: Offset, epoch: LeaderEpoch) {
         image.advance(to: offset, epoch: epoch)
     }
 
-    /// Whether the broker was heard from in time under this epoch.
+    /// Whether the broker has an unexpired session in its current epoch.
     package func hasValidSession(_ broker: NodeID, at now: MonotonicTime) -> Bool {
         guard let session = sessions[broker], session.epoch == image.brokers[broker]?.epoch else {
             return false
@@ -83,16 +82,15 @@ package struct ControllerState: Sendable {
         return session.deadline > now
     }
 
-    /// Fences one broker whose session is over and elects new leaders for what it led; `nil` when
-    /// there is none.
+    /// Fences one broker whose session has expired, and elects new leaders; returns `nil` if there is none.
     ///
-    /// Call again until there is none, and at least every `longestCheckGap`.
+    /// Call it until it returns `nil`, and at least every `maxCheckGap`.
     package mutating func expireSessions(now: MonotonicTime) -> ControllerResult<NodeID>? {
         let gap = now - lastCheck
         lastCheck = now
         if gap > options.longestCheckGap {
-            // Not a whole session anew, or one that stands still every other second would never notice a
-            // dead broker.
+            // Extends sessions by the pause only. If they were renewed in full, a controller that pauses often would
+            // never detect a dead broker.
             for (broker, session) in sessions {
                 sessions[broker]?.deadline = session.deadline + (gap - options.longestCheckGap)
             }
@@ -105,8 +103,9 @@ package struct ControllerState: Sendable {
         return fence(broker)
     }
 
-    /// Fences a broker whose process is known to be dead, without waiting for its session to end;
-    /// `nil` when that registration is fenced or gone already.
+    /// Fences a broker whose process is known to be dead, without waiting for its session to expire.
+    ///
+    /// Returns `nil` if that registration is already fenced or replaced.
     package mutating func brokerGone(
         _ id: NodeID, epoch: BrokerEpoch
     ) -> ControllerResult<NodeID>? {
@@ -121,11 +120,10 @@ package struct ControllerState: Sendable {
         return draft.result(broker.id)
     }
 
-    /// The first command of a new active controller.
+    /// Runs the first command of a new active controller.
     ///
-    /// It writes down, once in a cluster's life, which level its metadata records start at, and
-    /// finishes what its predecessor may have left undone: the last batches of a decision about very
-    /// many partitions.
+    /// It records the initial metadata level of a new cluster, and completes any multi-batch change that the previous
+    /// controller left unfinished.
     package func takeOver() -> ControllerResult<Void> {
         var draft = MetadataDraft(image: image, options: options)
         if image.features[MetadataFeatures.metadataVersion] == nil {

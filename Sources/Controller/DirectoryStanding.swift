@@ -1,12 +1,11 @@
 internal import Essentials
 internal import Metadata
 
-/// What a registration's log directories are, beside those of the broker's last one.
+/// Classifies a broker's log directories by comparing a registration with the previous one.
 struct DirectoryStanding {
-    /// Those that are gone, and everything that was on them, as far as anybody can tell.
+    /// Directories that are presumed lost, with all their logs.
     var lost: [DirectoryID] = []
-    /// Those that the broker has and can't use: the named ones, and the absent ones that it says it
-    /// could not open.
+    /// Unusable directories: those reported as offline, and absent ones that the broker could not open.
     var offline: [DirectoryID]
 
     init(of request: RegistrationRequest, after known: BrokerRegistration?) {
@@ -19,7 +18,7 @@ struct DirectoryStanding {
         }
         let now = Set(request.directories + request.offlineDirectories)
         let absent = before.filter { !now.contains($0) }
-        // When more are absent than could not be opened, nobody can say which of them are lost.
+        // If more are absent than failed to open, any of them may be the lost one.
         let hasLost = absent.count > request.missingDirectories
         if hasLost { lost = absent }
         if !hasLost || request.missingDirectories > 0 { offline += absent }

@@ -3,19 +3,18 @@ internal import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// Topics whose flush policy was `interval` or `os` until a moment ago.
+/// Tracks topics whose flush policy was recently changed from `interval` or `os`.
 ///
-/// Their last records may have been committed from memory. Every broker flushes them as soon as it hears of
-/// the change; until that can be taken for done, a crash counts as under the policy before.
-///
-/// Soft state: a controller that takes over in that time does not know of the change.
+/// Their last records may have been committed without a sync. Brokers flush them when they apply the change; until that
+/// has certainly happened, a crash is treated as under the old policy. This is soft state, which a new active
+/// controller lacks.
 struct FlushPolicyChanges: Sendable {
-    /// For every broker to hear of the change, or to be fenced, and to flush what it has in memory.
+    /// The time for every broker to apply the change or be fenced, and to flush.
     static let settlingTime = Duration.seconds(60)
 
     private var settledAt: [ConfigResource: MonotonicTime] = [:]
 
-    /// Notes what `records` change in `image`.
+    /// Tracks the policy changes in `records`, which are about to be applied to `image`.
     mutating func note(
         _ records: some Sequence<MetadataRecord>, in image: MetadataImage, now: MonotonicTime
     ) {

@@ -3,7 +3,7 @@ package import Essentials
 internal import HashTreeCollections
 package import Metadata
 
-/// What the active controller knows of the load, and what it does about it; in memory only.
+/// The active controller's load balancing state; in memory only.
 package struct LoadBalance: Sendable {
     private struct Standing: Equatable, Sendable {
         var epoch: BrokerEpoch
@@ -11,24 +11,24 @@ package struct LoadBalance: Sendable {
     }
 
     package internal(set) var load = ClusterLoad()
-    /// The brokers when this was last looked at.
+    /// The brokers as of the last check.
     private var standings: [NodeID: Standing] = [:]
-    /// Since when none of them has come, gone, or changed its state.
+    /// When a broker last joined, left or changed its state.
     private(set) var steadySince: MonotonicTime
-    /// The replicas that were chosen for partitions which are on their way there.
+    /// The target replicas of the moves that the controller has started.
     var begun: [TopicPartition: [NodeID]] = [:]
-    /// Nothing begins before, as the same would be chosen again that somebody did not want, or that could not be.
+    /// No move starts before this time, or the plan would repeat moves that were canceled or failed.
     private(set) var restsUntil = MonotonicTime.zero
-    /// Why, as the end of a sentence.
+    /// The reason for the pause, as a clause.
     private(set) var restCause = ""
-    /// What came of the last look at the load, in a sentence.
-    var finding = "The load has not been looked at yet."
-    /// Why partitions are on their way, as the end of a sentence.
+    /// The result of the last balance check, as a sentence.
+    var finding = "The load has not been checked yet."
+    /// The reason for the moves in progress, as the end of a sentence.
     var cause = ""
-    /// Until when partitions stay where they were moved because of traffic, which comes in bursts at low rates.
+    /// How long partitions that were moved for their traffic stay put, since light traffic is bursty.
     var heldUntil: [TopicPartition: MonotonicTime] = [:]
 
-    /// - Parameter image: says what an earlier controller has begun.
+    /// - Parameter image: has the moves that an earlier controller started.
     init(image: MetadataImage, now: MonotonicTime) {
         steadySince = now
         for id in image.reassigned {
@@ -53,11 +53,11 @@ package struct LoadBalance: Sendable {
     }
 }
 
-/// The load at one moment: `solve` may take a while, and runs on no event loop.
+/// A snapshot of the cluster's load; `solve` is slow and must not run on an event loop.
 package struct BalanceProblem: Sendable {
     let image: MetadataImage
     let load: ClusterLoad
-    /// Active brokers that get nothing, because they are not ready.
+    /// Active brokers that get no replicas because they are not ready.
     var unready: Set<NodeID> = []
     /// Partitions that stay where they are for now.
     var held: Set<TopicPartition> = []
@@ -71,9 +71,9 @@ package struct BalanceProblem: Sendable {
         Balancer(brokers: brokers, partitions: partitions).plan()
     }
 
-    /// The moves that give every replica of these brokers to others.
+    /// Returns the moves that take every replica off these brokers.
     ///
-    /// - Throws: when there is no such broker, or too few would be left for some partition.
+    /// - Throws: if a broker is unknown, or too few would be left for some partition.
     package func drain(_ drained: Set<NodeID>) throws(Failure) -> [ReassignmentPlanner.Move] {
         for id in drained.sorted() where image.brokers[id] == nil {
             throw Failure(.invalidRequest, "the cluster has no broker \(id)")
@@ -108,27 +108,27 @@ package struct BalanceProblem: Sendable {
 }
 
 extension PartitionState {
-    /// Whether the controller may reassign the partition by itself: it is unpinned, and all its replicas are in sync.
+    /// Whether the controller may reassign the partition automatically (C18: pinned partitions stay).
     var isMovable: Bool { !isPinned && !isBeingReassigned && isr.count == replicas.count }
 }
 
 extension ControllerState {
-    /// How long brokers must have neither come nor gone before partitions move.
+    /// How long the set of brokers must be stable before partitions move.
     private static let steadyTime = Duration.seconds(20)
-    /// A broker that has not told its load for longer is not known well enough.
+    /// A broker's load report is stale after this time.
     private static let maxSilence = Duration.seconds(30)
-    /// For how long a partition waits for a broker that died before it had the replica that it was to get.
+    /// How long a move waits for a destination broker that has failed.
     private static let patience = Duration.seconds(120)
-    /// How long nothing begins after moves were ended before they were done.
+    /// How long balancing pauses after moves were canceled.
     private static let rest = Duration.seconds(600)
-    /// How long a partition stays where it was moved because of traffic.
+    /// How long a partition stays put after it was moved for its traffic.
     private static let holdTime = Duration.seconds(300)
 
-    // MARK: What brokers tell
+    // MARK: Load reports
 
-    /// Takes note of a broker's load.
+    /// Records a broker's load report.
     ///
-    /// - Returns: whether it has to tell everything first.
+    /// - Returns: whether the broker must send a complete report first.
     /// - Throws: `STALE_BROKER_EPOCH`.
     package mutating func takeLoad(
         _ report: LoadReport, now: MonotonicTime
@@ -143,12 +143,12 @@ extension ControllerState {
 
     // MARK: Moving partitions
 
-    /// What there is to even out, if the time is right for that.
+    /// Returns the load to balance; `nil` if no moves may start now.
     package mutating func balanceProblem(now: MonotonicTime) -> BalanceProblem? {
         balance.look(at: image, now: now)
         for (id, replicas) in balance.begun where image.partition(id)?.targetReplicas != replicas {
             balance.begun[id] = nil
-            // An operator does not want it, and must not have to say so every second.
+            // An operator has canceled or replaced the move, and should not have to do so again at once.
             if let state = image.partition(id), state.finalReplicas != replicas {
                 restAfterEnd(now: now)
             }
@@ -168,9 +168,9 @@ extension ControllerState {
         return problem
     }
 
-    /// Begins what was worked out for a `balanceProblem`, as far as the partitions are as they were then.
+    /// Starts the moves of a plan whose partitions have not changed since it was computed.
     ///
-    /// - Returns: what has begun.
+    /// - Returns: the moves that have started.
     package mutating func begin(
         _ plan: Balancer.Plan, now: MonotonicTime
     ) throws(Failure) -> ControllerResult<[Balancer.Move]> {
@@ -178,7 +178,7 @@ extension ControllerState {
             return MetadataDraft(image: image, options: options).result([])
         }
         balance.finding = plan.finding
-        balance.cause = plan.reason.map { ", as \($0)" } ?? ""
+        balance.cause = plan.reason.map { " because \($0)" } ?? ""
         let moves = plan.moves.filter { move in
             guard let topic = image.topicIDs[move.topic] else { return false }
             let id = TopicPartition(topic: topic, partition: move.partition)
@@ -195,9 +195,7 @@ extension ControllerState {
         return try start(moves)
     }
 
-    /// Begins reassignments that no operator has asked for.
-    ///
-    /// - Returns: what has begun.
+    /// Starts automatic reassignments, and returns those that were accepted.
     mutating func start(
         _ moves: [Balancer.Move]
     ) throws(Failure) -> ControllerResult<[Balancer.Move]> {
@@ -215,10 +213,9 @@ extension ControllerState {
         return result.map { _ in begun }
     }
 
-    /// Gives partitions that were to be moved back the replicas that they had, where a broker that was to get one has
-    /// been gone for long, can't use its log, or has no room left for it.
+    /// Cancels automatic moves whose destination broker has long been down, cannot use the log, or is full.
     ///
-    /// What an operator has begun is left alone. What can't be ended yet is tried again.
+    /// An operator's reassignments are left alone. A move that cannot be canceled yet is retried by the next call.
     package mutating func giveUpMoves(now: MonotonicTime) -> ControllerResult<
         [ReassignmentOutcome]
     >? {
@@ -237,7 +234,7 @@ extension ControllerState {
                 ReassignmentRequest(topic: $0.name, partition: id.partition, replicas: [])
             }
         }
-        // They stay in `begun` until the image shows that they have ended.
+        // They stay in `activeMoves` until the image shows that they have ended.
         guard let result = try? reassign(wishes),
             result.reply.contains(where: { $0.refusal == nil })
         else { return nil }
@@ -246,16 +243,16 @@ extension ControllerState {
     }
 
     private mutating func restAfterEnd(now: MonotonicTime) {
-        balance.rest(until: now + Self.rest, as: "moves were ended before they were done")
+        balance.rest(until: now + Self.rest, as: "moves were canceled")
     }
 
-    /// Leaves partitions for a while where an operator wants them, at metadata levels that can't pin them.
+    /// Pauses balancing after an operator's reassignment, at metadata levels that cannot pin partitions.
     package mutating func restAfterOperator(now: MonotonicTime) {
         guard image.featureLevel < MetadataFeatures.pinnedPartitions else { return }
         balance.rest(until: now + Self.rest, as: "an operator may have moved partitions")
     }
 
-    /// Whether all that a partition waits for are replicas whose brokers are down, or can't use them.
+    /// Whether a reassignment waits only for replicas that are offline or whose brokers are down.
     private func waitsInVain(_ id: TopicPartition) -> Bool {
         guard let state = image.partition(id) else { return false }
         let missing = state.addingReplicas.filter { !state.isr.contains($0) }
@@ -270,69 +267,71 @@ extension ControllerState {
         return !disks.isEmpty && disks.allSatisfy { $0.free < $0.total / 20 }
     }
 
-    // MARK: In words
+    // MARK: Status
 
-    /// What is done about the balance now, or why nothing is.
+    /// Describes what the balancer is doing, or why it is idle.
     package func balanceSentence(now: MonotonicTime) -> String {
         let sentence = obstacle(now: now) ?? balance.finding
         let pinned = image.topics.values.reduce(0) { $0 + $1.partitions.count(where: \.isPinned) }
         guard pinned > 0 else { return sentence }
         return
-            "\(sentence) \(pinned) partition\(pinned == 1 ? " is" : "s are") pinned, and will not move "
-            + "before `millrace partition reassign --release`."
+            "\(sentence) \(pinned) partition\(pinned == 1 ? " is" : "s are") pinned and will not move "
+            + "until `millrace partition reassign --release`."
     }
 
-    /// Why nothing may be begun now, as a sentence; `nil` if it may.
+    /// Returns why no moves may start now, as a sentence; `nil` if they may.
+    ///
+    /// C15: automatic moves start only while nothing else moves and the brokers are stable.
     private func obstacle(now: MonotonicTime) -> String? {
         guard image.settings(of: .clusterDefault, node: options.node).autoBalance else {
-            return "Nothing moves by itself: auto.balance.enable is false."
+            return "Automatic balancing is disabled: auto.balance.enable is false."
         }
-        // Brokers that have been gone for long may never come back.
+        // A broker that has long been down may never return, so moves to it do not block balancing forever.
         let isPatient = now - balance.steadySince < Self.patience
         if image.reassigned.contains(where: { isPatient || !waitsInVain($0) }) {
             let own = balance.begun.isEmpty ? "" : balance.cause
             let count = image.reassigned.count
             return
-                "\(count) partition\(count == 1 ? " is" : "s are") on the way to other brokers\(own)."
+                "\(count) partition\(count == 1 ? " is" : "s are") being reassigned\(own)."
         }
         guard now >= balance.restsUntil else {
-            return "Nothing moves for a while, as \(balance.restCause)."
+            return "Balancing is paused because \(balance.restCause)."
         }
         let brokers = image.brokers.values.sorted { $0.id < $1.id }
         let down = brokers.first { broker in
             guard !broker.isActive else { return false }
-            // Nobody misses what it was only to get.
+            // Replicas that were only being added to it do not count.
             let promised = image.reassigned.filter { id in
                 image.partition(id)?.addingReplicas.contains(broker.id) ?? false
             }
             return image.replicaCount(of: broker.id) > promised.count
         }
         if let down {
-            return "Nothing moves while broker \(down.id) is down."
+            return "Balancing is paused while broker \(down.id) is down."
         }
         guard now - balance.steadySince >= Self.steadyTime else {
-            return "Nothing moves before brokers have neither come nor gone for "
+            return "Balancing is paused until no broker has joined or left for "
                 + "\(Self.steadyTime.milliseconds / 1_000) seconds."
         }
         let unready = brokers.first {
             $0.isActive && !readiness.mayLead($0.id, in: image) && image.replicaCount(of: $0.id) > 0
         }
-        if let unready { return "Nothing moves before broker \(unready.id) is ready." }
+        if let unready { return "Balancing is paused until broker \(unready.id) is ready." }
         let silent = brokers.first { broker in
             guard broker.isActive else { return false }
             let heardAt = balance.load.heardAt(broker.id, epoch: broker.epoch)
             return heardAt.map { now - $0 > Self.maxSilence } ?? true
         }
-        return silent.map { "Nothing moves before broker \($0.id) has told its load." }
+        return silent.map { "Balancing is paused until broker \($0.id) has reported its load." }
     }
 }
 
 extension Balancer.Plan {
     fileprivate var finding: String {
-        guard let reason else { return "The load is even, and nothing has to move." }
+        guard let reason else { return "The load is balanced." }
         return moves.isEmpty
-            ? "The load is uneven, as \(reason), and no move would make it better."
-            : "The load is being evened out, as \(reason)."
+            ? "The load is unbalanced because \(reason), but no move would improve it."
+            : "The load is being rebalanced because \(reason)."
     }
 }
 

@@ -3,33 +3,33 @@ package import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// A leader that was chosen by its log, and what is known of what it may lack.
+/// A leader that was chosen by comparing logs, and the bounds on what it may lack.
 package struct LeaderChoice: Equatable, Sendable {
     package var leader: NodeID
-    /// Where its log ends, from where on anything that was committed is lost; `nil` if it has not told that.
+    /// Its log end, beyond which committed records are lost; `nil` if it was not reported.
     package var logEnd: LogEnd?
-    /// The candidates that have not told where their logs end: only they may have more that was committed.
+    /// The candidates that did not report a log end; only they may hold more committed records.
     package var unheard: [NodeID]
-    /// Whether it was chosen before enough candidates had told: the time was up, or an operator would not wait.
+    /// Whether it was chosen before enough candidates reported, after a timeout or at an operator's request.
     package var isOverdue = false
 }
 
-/// What replicas have told of their logs whose partitions have no leader, and get the one with the best log.
+/// The log ends that replicas of leaderless partitions have reported, for electing the best log.
 ///
-/// Soft state: replicas tell it again and again, and so every new active controller.
+/// This is soft state: replicas repeat their reports, so a new active controller receives them too.
 struct LogComparisons: Sendable {
-    /// Who stands in an election, and what it waits for.
+    /// The candidates of an election, and how long it waits for them.
     struct Contest {
         var candidates: [NodeID]
-        /// How many of them have to tell where their logs end.
+        /// How many of them must report their log end.
         var needed: Int
-        /// How long they are waited for, from the moment at which the first is live.
+        /// How long to wait, counted from when the first candidate is live.
         var patience: Duration
     }
 
-    /// How long a live replica has to tell where its log ends, and how long an unclean election waits for others.
+    /// How long a live replica has to report its log end, and how long an unclean election waits for others.
     static let patience = Duration.seconds(5)
-    /// How long it waits for one that may hold all that was committed, and whose broker is starting.
+    /// How long an election waits for an ELR member whose broker is starting.
     static let longPatience = Duration.seconds(60)
 
     private struct Candidacy {
@@ -45,14 +45,14 @@ struct LogComparisons: Sendable {
         candidacies[id, default: Candidacy()].ends[broker] = (epoch, end)
     }
 
-    /// Forgets the partitions that need no such election.
+    /// Forgets all other partitions.
     mutating func keepOnly(_ partitions: Set<TopicPartition>) {
         candidacies = candidacies.filter { partitions.contains($0.key) }
     }
 
-    /// The replica to elect, if the time for that has come.
+    /// Returns the replica to elect; `nil` while the election must wait.
     ///
-    /// - Parameter live: those of the candidates that could lead, with the epochs of their brokers.
+    /// - Parameter live: the candidates that could lead, with their broker epochs.
     mutating func winner(
         of id: TopicPartition, in contest: Contest, live: [NodeID: BrokerEpoch], now: MonotonicTime
     ) -> LeaderChoice? {
@@ -64,10 +64,11 @@ struct LogComparisons: Sendable {
         for (broker, told) in candidacies[id]?.ends ?? [:] where live[broker] == told.broker {
             ends[broker] = told.end
         }
+        // C9: an unproven replica leads only with the best of enough logs, or after the timeout.
         if ends.count >= contest.needed {
             return Self.best(of: contest.candidates, live: Set(live.keys), ends: ends)
         }
-        // A candidate that has only just come has its time to tell, however long the others have waited.
+        // A candidate that has just returned gets time to report, however long the others have waited.
         let isOneAboutToTell = liveSince.contains {
             ends[$0.key] == nil && now - $0.value < Self.patience
         }
@@ -89,7 +90,7 @@ struct LogComparisons: Sendable {
         var winner: (id: NodeID, end: LogEnd)?
         for replica in replicas where live.contains(replica) {
             guard let end = ends[replica], end.offset >= committed ?? 0 else { continue }
-            // Among equals the first in the list.
+            // Ties go to the first in the list.
             if winner.map({ end > $0.end }) ?? true { winner = (replica, end) }
         }
         guard let leader = winner?.id ?? replicas.first(where: live.contains) else { return nil }
@@ -103,11 +104,9 @@ extension ControllerState {
         image.settings(of: .clusterDefault, node: options.node).eligibleLeaderWait
     }
 
-    /// Gives leaders to partitions of which nobody is left that certainly holds all that was committed: each time the
-    /// replica with the best log.
+    /// Elects the best log for each partition that has no replica known to hold all committed records.
     ///
-    /// That is an unproven replica of the ELR if one is live, and otherwise any replica, where the topic allows that.
-    /// Call it every so often.
+    /// The candidates are the unproven ELR members if one is live, and otherwise all replicas. Call it periodically.
     package mutating func electByLogs(now: MonotonicTime) -> ControllerResult<Void> {
         var draft = MetadataDraft(image: image, options: options)
         draft.maySplit = true
@@ -151,15 +150,16 @@ extension ControllerState {
                 && !state.offlineReplicas.contains(replica)
         }
         let forStart = isEligibleOneStarting ? LogComparisons.longPatience : .zero
-        // One that is being added has copied a part only, and once it led, the others would make way for it.
+        // A replica that is being added has only a partial log, and the others would truncate to it if it led.
         let replicas = state.settledReplicas
+        // C10: replicas outside the ELR are candidates only where the topic allows unclean elections.
         if allowsUnclean, liveEligible.isEmpty {
             return .init(
                 candidates: replicas, needed: replicas.count,
                 patience: max(LogComparisons.patience, forStart))
         }
-        // P1: fewer replicas than min ISR may have lost records, so that one among so many has all that was committed.
-        // It was 2 at least when these became eligible, though it may have been lowered since.
+        // P1: fewer than min ISR replicas may have lost records, so any min ISR of them include a complete log. Min ISR
+        // was at least 2 when they became eligible, though it may have been lowered since.
         let minISR = image.minInSyncReplicas(
             topic: image.topics[id.topic]?.name ?? "", replicas: replicas.count)
         return .init(
@@ -167,7 +167,7 @@ extension ControllerState {
             patience: max(wait, forStart))
     }
 
-    /// Those of `replicas` that could lead, with the epochs of their brokers.
+    /// Returns the replicas that could lead, with their broker epochs.
     private func live(_ replicas: [NodeID], in state: PartitionState) -> [NodeID: BrokerEpoch] {
         var live: [NodeID: BrokerEpoch] = [:]
         for replica in replicas where !state.offlineReplicas.contains(replica) {

@@ -2,28 +2,27 @@ internal import Essentials
 internal import HashTreeCollections
 internal import Metadata
 
-/// A decision in the making: its records so far, and the image as they would leave it, so that a
-/// later step sees what an earlier one did.
+/// Collects the records of one command, and applies each to a copy of the image so that later steps see it.
 struct MetadataDraft {
     private(set) var image: MetadataImage
     /// All but the last are full.
     private(set) var batches: [[MetadataRecord]] = [[]]
     private(set) var elections: [Election] = []
-    /// Whether a new batch may start before the next record, if the present one is full.
+    /// Whether a new batch may start when the current one is full.
     ///
-    /// Only where the state between the two is one that may last: the rest can get lost.
+    /// Set it only where the intermediate state is valid, because later batches can be lost.
     var maySplit = false
-    /// Why leaders change that are not elected for a reason of their own.
+    /// The reason recorded for leader changes that have no more specific one.
     var reason = ElectionReason.requested
-    /// Taken for inactive already, whatever the image says.
+    /// A broker that is treated as inactive regardless of the image.
     var leaving: NodeID?
 
     private let options: ControllerOptions
     private let readiness: BrokerReadiness
-    /// Bytes of the last batch, at most.
+    /// An upper bound on the size of the last batch.
     private var batchBytes = 0
 
-    /// - Parameter readiness: orders the candidates of elections; without it the order of the replicas decides alone.
+    /// - Parameter readiness: ranks election candidates; by default only the replica order counts.
     init(
         image: MetadataImage, options: ControllerOptions,
         readiness: BrokerReadiness = BrokerReadiness()
@@ -36,16 +35,16 @@ struct MetadataDraft {
     /// Offset that the next record will get.
     var nextOffset: Offset { image.nextOffset }
 
-    /// Whether the records fit into as many batches as they may be spread over.
+    /// Whether the last batch is within the size limit.
     var fits: Bool { batchBytes <= options.maxBatchBytes }
 
     mutating func append(_ record: MetadataRecord) {
         do {
             try image.apply(record, at: image.nextOffset)
         } catch {
-            // We wrote it ourselves, against this very image.
+            // The record was built against this very image, so a failure is a bug.
             invariant(
-                false, "the controller made a record that does not apply: \(record): \(error)")
+                false, "the controller generated a record that does not apply: \(record): \(error)")
         }
         let bytes = record.maxEncodedBytes
         if maySplit { makeRoom(for: bytes) }
@@ -59,7 +58,7 @@ struct MetadataDraft {
         batchBytes = 0
     }
 
-    /// Appends records that belong into one batch.
+    /// Appends records that must be in the same batch.
     mutating func append(_ records: [MetadataRecord]) {
         if maySplit { makeRoom(for: records.reduce(0) { $0 + $1.maxEncodedBytes }) }
         let mayGoOn = maySplit
@@ -68,10 +67,10 @@ struct MetadataDraft {
         maySplit = mayGoOn
     }
 
-    /// Settles the partition after its replicas' standing changed; see `PartitionUpdate`.
+    /// Recomputes a partition's ISR, ELR and leader, and appends any change; see `PartitionUpdate`.
     mutating func settle(_ id: TopicPartition, _ adjust: (inout PartitionUpdate) -> Void = { _ in })
     {
-        // No copy of the topic is held on to: it would cost one of all its partitions.
+        // Holding the topic here would force a copy of its partition list on the next change.
         guard let name = image.topics[id.topic]?.name, let state = image.partition(id) else {
             return
         }
@@ -107,10 +106,10 @@ struct MetadataDraft {
         }
     }
 
-    /// Lets nobody lead the partition before it is restored: these metadata are older than its logs.
+    /// Leaves a partition leaderless until it is restored, because the metadata is older than its logs.
     ///
-    /// Who was in sync last is not known any more. An election by the old ISR could give the partition to a
-    /// replica that lacks committed records, and the others would cut theirs off.
+    /// The ISR is out of date. An election from it could pick a replica that lacks committed records, and the others
+    /// would truncate theirs.
     mutating func distrustCandidates(of id: TopicPartition) {
         guard let state = image.partition(id),
             !state.isr.isEmpty || !state.eligibleLeaderReplicas.isEmpty
@@ -131,7 +130,7 @@ struct MetadataDraft {
 }
 
 extension MetadataDraft {
-    /// Takes the broker out of service: fenced, out of every ISR, its leaderships given to others.
+    /// Fences a broker, removes it from every ISR, and elects new leaders.
     mutating func fence(_ broker: BrokerRegistration) {
         retire(
             broker.id, because: .brokerFenced,
@@ -140,10 +139,10 @@ extension MetadataDraft {
             })
     }
 
-    /// Takes leaderships and ISR memberships from a broker, and then makes it inactive by `record`.
+    /// Removes a broker from all leaderships and ISRs, and then appends `record`, which makes it inactive.
     ///
-    /// In this order, because it may take several batches: a broker that is active and leads nothing
-    /// breaks no rule, one that is fenced and leads does.
+    /// C3: a fenced broker leads nothing and is in no ISR. The record comes last, so that this holds after any prefix
+    /// of the batches.
     mutating func retire(
         _ broker: NodeID, because reason: ElectionReason,
         with record: (Offset) -> MetadataRecord,
@@ -154,7 +153,7 @@ extension MetadataDraft {
         maySplit = true
         var last: [TopicPartition] = []
         for id in image.partitions(on: broker).sorted() {
-            // Nobody may be there to succeed it: better lost late than early.
+            // Partitions that may become leaderless change last.
             if image.partition(id)?.isr == [broker] {
                 last.append(id)
             } else {
@@ -170,7 +169,7 @@ extension MetadataDraft {
             "broker \(broker) leads after it was retired")
     }
 
-    /// Settles all of a broker's partitions after it became active.
+    /// Recomputes all partitions of a broker that has become active.
     mutating func settlePartitions(on broker: NodeID) {
         reason = .brokerReturned
         maySplit = true

@@ -3,7 +3,7 @@ package import Essentials
 internal import HashTreeCollections
 package import Metadata
 
-/// A config's value in force, and where it comes from.
+/// A config's effective value and its source.
 package struct ConfigEntry: Equatable, Sendable {
     package enum Source: String, Equatable, Sendable {
         case topic
@@ -15,7 +15,7 @@ package struct ConfigEntry: Equatable, Sendable {
     package var name: String
     package var value: String
     package var source: Source
-    /// What it would be without the resource's own value.
+    /// The value that would apply without the resource's own override.
     package var defaultValue: String
     package var documentation: String
 
@@ -31,7 +31,7 @@ package struct ConfigEntry: Equatable, Sendable {
 }
 
 extension MetadataImage {
-    /// The configs of `names` in force for a resource, in that order; all by name if there are none.
+    /// Returns the effective configs in the order of `names`, or all of them by name if it is empty.
     package func describeConfigs(
         of resource: ConfigResource, names: [String] = [], options: ControllerOptions
     ) throws(Failure) -> [ConfigEntry] {

@@ -1,56 +1,50 @@
 internal import Essentials
 internal import Metadata
 
-/// Works out one partition's next ISR, ELR and leader (KIP-966).
+/// Computes one partition's next ISR, ELR and leader (KIP-966).
 ///
-/// - Fenced and stopping brokers leave the ISR. A replica that leaves while the ISR falls below
-///   `min.insync.replicas` becomes an eligible leader replica: nothing can be committed below that
-///   size, so it holds all that ever was.
-/// - The ELR is empty again as soon as the ISR has that size.
-/// - A leader comes from the ISR, or from the ELR when the ISR is empty: of those with the best
-///   `BrokerReadiness.Rank`, the first in the order of `replicas`. From anywhere else it comes only as
-///   `LogComparisons` has chosen it, and so does an unproven replica of the ELR, unless there is nobody to compare
-///   it with.
-/// - A replica that its broker can't use counts like one whose broker is fenced: it leaves the ISR, and
-///   is elected by no rule.
-/// - A reassignment adds replicas first. Those that are to go stay, and one of them leads, until all that are to
-///   remain are in sync (C13).
+/// - Offline replicas, and those of fenced or stopping brokers, leave the ISR and cannot be elected.
+/// - A replica that leaves while the ISR falls below `min.insync.replicas` joins the ELR: nothing is committed below
+///   that size, so it holds all committed records. The ELR is cleared when the ISR has that size again.
+/// - The leader comes from the ISR, or from the ELR if the ISR is empty: the first replica with the best
+///   `BrokerReadiness.Rank`. Any other replica needs a choice by `LogComparisons`, as does an unproven ELR member
+///   unless it is the only one.
+/// - A reassignment adds replicas first, and removes the old ones once all target replicas are in sync (C13).
 struct PartitionUpdate {
     let id: TopicPartition
     let state: PartitionState
-    /// Never more than there are replicas.
+    /// At most the number of replicas.
     var minInSyncReplicas: Int
 
-    /// The ISR its leader proposes; `nil` keeps the present one.
+    /// The ISR that the leader proposes; `nil` keeps the current one.
     var proposedISR: [NodeID]?
-    /// A replica that came back without proof that it still has all it had, or has nothing any more.
+    /// A replica that may have lost records, and so leaves the ISR and the ELR.
     var distrusted: NodeID?
-    /// A replica that came back with all that it had, unless its disk was put back into an earlier state.
+    /// A replica that restarted with all its records, unless its disk was rolled back.
     var unproven: NodeID?
     /// Replicas that their brokers can't use.
     var offlineReplicas: [NodeID]
-    /// One of these that is known to lack committed records.
+    /// An offline replica that is known to lack committed records.
     ///
-    /// It is no candidate next to a live one; the last that there may be is kept, for nobody else could
-    /// be better.
+    /// It stops being a candidate only if another one is live; the last candidate is kept.
     var damaged: NodeID?
-    /// A replica whose disk is full: it gives way to any other that could lead, and until then is read.
+    /// A replica whose disk is full; it goes offline once another replica could lead.
     var full: NodeID?
-    /// Leads if nobody else can, although it may lack committed records unless it is in the ELR.
+    /// The fallback leader, which may lack committed records unless it is in the ELR.
     var choice: LeaderChoice?
-    /// Whether a replica that was not asked may have more than those in sync: then the log of none is given up.
+    /// Whether a removed replica may have more records than the ISR, so that its log must be kept.
     var mayLeaderLackRecords = false
-    /// Let the preferred replica lead if it is in the ISR.
+    /// Elects the preferred replica if it is in the ISR.
     var prefersFirstReplica = false
-    /// Elect again although the leader is in the ISR; it stays there.
+    /// Elects again although the leader is in the ISR; it stays there.
     var replacesLeader = false
     /// `nil` leaves the partition pinned or unpinned.
     var isPinned: Bool?
-    /// The replicas that there are to be from now on, the preferred leader first; `nil` to leave that as it is.
+    /// The new target replicas, preferred leader first; `nil` for no change.
     ///
-    /// Those from before a reassignment that is under way end it.
+    /// The original replicas as the target cancel a reassignment in progress.
     var newTarget: [NodeID]?
-    /// Whether the reassignment that there is then was begun to even out the load.
+    /// Whether the load balancer started the resulting reassignment.
     var isBalancing: Bool
 
     init(id: TopicPartition, state: PartitionState, minInSyncReplicas: Int) {
@@ -61,11 +55,11 @@ struct PartitionUpdate {
         self.minInSyncReplicas = minInSyncReplicas
     }
 
-    /// The record that makes it so, if anything changes, and the election it stands for, if any.
+    /// Returns the change record and the kind of election, if any; `nil` if nothing changes.
     func change(
         readiness: BrokerReadiness, isActive: (NodeID) -> Bool
     ) -> (change: PartitionChange, election: Election.Kind?)? {
-        // The lists are short: looking through them beats hashing.
+        // The lists are short, so linear searches are faster than hashing.
         var unusable = offlineReplicas
         if let full,
             (state.isr + state.eligibleLeaderReplicas).contains(where: {
@@ -109,18 +103,19 @@ struct PartitionUpdate {
         let rankToLead = min(
             leader.flatMap { isr.contains($0) ? readiness.rank(of: $0) : nil } ?? .unproven,
             .unproven)
-        // Whoever writes has to look for a new leader epoch anyway when a replica is taken away.
+        // Removing a replica starts a new leader epoch anyway, so the preferred leader takes over at no extra cost.
         if prefersFirstReplica || (isReassigned && isAnyTaken), let first = plan.replicas.first,
             first != leader, isr.contains(first), readiness.rank(of: first) <= rankToLead
         {
             leader = first
             election = isReassigned ? .reassigned : .preferred
         } else if let current = leader, isr.contains(current), !replacesLeader {
-            // It stays.
+            // The leader stays.
         } else if let next = readiness.best(of: isr) {
             leader = next
             election = .fromISR
         } else if let next = readiness.best(of: eligible.filter(isElectable)) {
+            // C9: the ISR is empty, so a live ELR member leads; it holds all committed records.
             leader = next
             isr = [next]
             eligible.removeAll { $0 == next }
@@ -135,17 +130,18 @@ struct PartitionUpdate {
             leader = nil
             election = state.leader == nil ? nil : .leaderless
         }
-        // The only one in sync by now may be all that is to remain.
+        // The new leader alone may be the whole target of a reassignment.
         if !isReassigned, leader != nil, plan.complete(isr: isr) {
             isr = plan.replicas.filter(isr.contains)
             eligible.removeAll { !plan.replicas.contains($0) }
             isAnyTaken = state.replicas.contains { !plan.replicas.contains($0) }
         }
+        // C8: the ELR is empty at or above min ISR, where records commit without its members.
         if isr.count >= minInSyncReplicas { eligible = [] }
 
         var change = PartitionChange(id: id)
-        // A proposal that changes nothing is recorded all the same: the partition epoch it raises tells
-        // the leader that no earlier proposal can still be accepted.
+        // An unchanged ISR is still recorded: the new partition epoch tells the leader that no earlier proposal can be
+        // accepted any more.
         if isr != state.isr || proposedISR != nil { change.isr = isr }
         if eligible != state.eligibleLeaderReplicas { change.eligibleLeaderReplicas = eligible }
         if let unproven, eligible.contains(unproven), !state.unprovenReplicas.contains(unproven) {
@@ -161,8 +157,8 @@ struct PartitionUpdate {
             change.isBalancing = isBalancing
         }
         if let isPinned, isPinned != state.isPinned { change.isPinned = isPinned }
-        // C7: what a replica has told that is taken away counts for nothing if it comes back, since a new leader epoch
-        // begins, with the same leader too.
+        // C7: removing a replica raises the leader epoch even if the leader stays, so that the replica's old fetch
+        // position is void if it is added again.
         if leader != state.leader || isAnyTaken {
             change.leader = leader.map { .broker($0) } ?? PartitionChange.NewLeader.none
         }
@@ -171,12 +167,12 @@ struct PartitionUpdate {
     }
 }
 
-/// A partition's replicas on the way from those that it had to those that it is to have (KIP-455).
+/// A partition's replicas during a reassignment (KIP-455).
 private struct ReplicaPlan {
-    /// Those that it had, and then those that are being added.
+    /// The original replicas, followed by those being added.
     private(set) var replicas: [NodeID]
     private(set) var adding: [NodeID]
-    /// Empty when there is nothing to do.
+    /// Empty if no reassignment is in progress.
     private(set) var target: [NodeID]
 
     init(_ state: PartitionState, newTarget: [NodeID]?) {
@@ -192,10 +188,9 @@ private struct ReplicaPlan {
         target = newTarget == settled ? [] : newTarget
     }
 
-    /// Takes away what is not to remain, if the time has come.
+    /// Completes the reassignment if possible, and returns whether it did.
     ///
-    /// C13: all that are to remain are in sync by then. Another order of the same replicas needs no waiting.
-    /// - Returns: whether it had.
+    /// C13: every target replica must be in sync first. A mere reordering needs no wait.
     mutating func complete(isr: [NodeID]) -> Bool {
         let isOrderOnly = adding.isEmpty && target.count == replicas.count
         guard !target.isEmpty, isOrderOnly || target.allSatisfy(isr.contains) else { return false }

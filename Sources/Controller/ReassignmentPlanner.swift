@@ -1,17 +1,17 @@
 package import Essentials
 
-/// Works out which replicas to move where, with as few moves as it takes; `Balancer` does the same for an even load.
+/// Plans the fewest replica moves that drain brokers or change a replication factor.
 ///
-/// A new replica goes, in this order, to a rack that its partition does not have yet, to the broker with the fewest
-/// replicas of the topic, and to the one with the fewest of all.
+/// A new replica prefers, in this order: a rack that its partition does not use yet, the broker with the fewest
+/// replicas of the topic, and the broker with the fewest replicas overall.
 package struct ReassignmentPlanner: Sendable {
     package struct Broker: Equatable, Sendable {
         package var id: NodeID
-        /// A broker without one counts as alone in its own.
+        /// A broker without a rack counts as a rack of its own.
         package var rack: String?
-        /// Whether it serves, and may be given new replicas.
+        /// Whether the broker may be given new replicas.
         package var takesReplicas: Bool
-        /// The file systems of its log directories; empty where they are not known.
+        /// The file systems of its log directories; empty if unknown.
         package var disks: [DiskRoom]
 
         package init(
@@ -30,7 +30,7 @@ package struct ReassignmentPlanner: Sendable {
         /// The preferred leader first.
         package var replicas: [NodeID]
         package var load: PartitionLoad
-        /// Whether `Balancer` may give it other replicas, or another preferred leader.
+        /// Whether `Balancer` may change its replicas or its preferred leader.
         package var mayMove: Bool
 
         package init(
@@ -47,7 +47,7 @@ package struct ReassignmentPlanner: Sendable {
         fileprivate var name: String { "\(topic)-\(number)" }
     }
 
-    /// A partition that is to have other replicas.
+    /// A change of one partition's replicas.
     package struct Move: Equatable, Sendable {
         package var topic: String
         package var partition: Int32
@@ -65,7 +65,7 @@ package struct ReassignmentPlanner: Sendable {
             self.bytes = bytes
         }
 
-        /// The brokers that have to copy it.
+        /// The brokers that must copy the log.
         package var added: [NodeID] { to.filter { !from.contains($0) } }
     }
 
@@ -81,7 +81,7 @@ package struct ReassignmentPlanner: Sendable {
     private var partitions: [Partition]
     private var loads: [NodeID: Load] = [:]
 
-    /// - Parameter partitions: all of the cluster, since they are what makes brokers busy.
+    /// - Parameter partitions: all partitions of the cluster, since each contributes to the brokers' load.
     package init(brokers: [Broker], partitions: [Partition]) {
         self.brokers = brokers.sorted { $0.id < $1.id }
         racks = Dictionary(
@@ -117,7 +117,7 @@ package struct ReassignmentPlanner: Sendable {
 
     private func rack(_ broker: NodeID) -> String { racks[broker] ?? "broker \(broker)" }
 
-    /// The best broker for another replica beside `others`; `nil` if there is none.
+    /// Returns the best broker for a replica in addition to `others`, if any.
     private func best(
         beside others: [NodeID], of topic: String, isPreferred: Bool, without excluded: Set<NodeID>
     ) -> NodeID? {
@@ -137,9 +137,9 @@ package struct ReassignmentPlanner: Sendable {
 
     // MARK: Plans
 
-    /// Gives every replica of these brokers to others.
+    /// Returns the moves that take every replica off these brokers.
     ///
-    /// - Throws: when too few brokers would be left for some partition.
+    /// - Throws: if too few brokers would be left for some partition.
     package func drain(_ drained: Set<NodeID>) throws(Failure) -> [Move] {
         var plan = self
         for index in partitions.indices {
@@ -152,8 +152,8 @@ package struct ReassignmentPlanner: Sendable {
                 guard let next else {
                     throw Failure(
                         .invalidReplicationFactor,
-                        "\(partition.name) has \(replicas.count) replicas, and too few other brokers serve and "
-                            + "are not cordoned; start another broker, or lower the replication factor first: "
+                        "\(partition.name) has \(replicas.count) replicas, and too few other brokers are active and "
+                            + "uncordoned; start another broker, or lower the replication factor first: "
                             + "millrace partition reassign \(partition.topic) --replication-factor "
                             + "\(max(1, replicas.count - 1))")
                 }
@@ -164,9 +164,9 @@ package struct ReassignmentPlanner: Sendable {
         return plan.moves
     }
 
-    /// Gives each partition of these topics so many replicas.
+    /// Returns the moves that give each partition of these topics `factor` replicas.
     ///
-    /// - Throws: when there are too few brokers.
+    /// - Throws: if there are too few brokers.
     package func setReplicationFactor(
         _ factor: Int, of topics: Set<String>
     ) throws(Failure) -> [Move] {
@@ -180,8 +180,8 @@ package struct ReassignmentPlanner: Sendable {
                 guard let next else {
                     throw Failure(
                         .invalidReplicationFactor,
-                        "\(partition.name) can't have \(factor) replicas: too few brokers serve and are not "
-                            + "cordoned")
+                        "\(partition.name) can't have \(factor) replicas: too few brokers are active and "
+                            + "uncordoned")
                 }
                 replicas.append(next)
             }
@@ -193,8 +193,9 @@ package struct ReassignmentPlanner: Sendable {
         return plan.moves
     }
 
-    /// The replica to do without: one whose broker takes none, else one whose rack has another, else that of the
-    /// fullest broker; the preferred leader only if the others are better off in that respect.
+    /// Returns the index of the replica to remove.
+    ///
+    /// It prefers, in this order: a broker that takes no replicas, a rack with several, a follower, the fullest broker.
     private func mostDispensable(_ replicas: [NodeID]) -> Int {
         let takers = Set(brokers.filter(\.takesReplicas).map(\.id))
         func worth(_ place: Int) -> [Int] {

@@ -1,26 +1,25 @@
 internal import Essentials
 internal import Metadata
 
-/// Tells a broker's dead predecessor from another live process with the same id.
+/// Distinguishes a broker's dead predecessor from a second live process with the same id.
 ///
-/// A session proves nothing: each new active controller grants one to every broker that the log calls unfenced.
-/// Nor does the address: two machines may advertise the same one. What proves it is that whoever holds the
-/// session speaks, again and again, after the other has asked. A dead process may be heard once more: what it
-/// sent last can come late, but it comes at one time.
+/// A session proves nothing, because a new active controller grants one to every unfenced broker. Nor does the address,
+/// which two machines may share. The proof is repeated heartbeats from the session's holder after the other process
+/// tried to register; a dead process's delayed heartbeats all arrive together.
 struct RegistrationRivals: Sendable {
-    /// How far apart two heartbeats are at least of which one process can't have died before the first.
+    /// Two heartbeats this far apart prove that the sender was alive after the first.
     static let provingTime = Duration.seconds(1)
-    /// More than ever ask at one time.
+    /// More than ever try to register at once.
     private static let maxCount = 16
 
     private struct Rival {
-        /// When the holder of the session was heard first after this one had asked, and last.
+        /// The holder's first and last heartbeat since this process tried to register.
         var heard: (first: MonotonicTime, last: MonotonicTime)?
     }
 
     private var rivals: [UniqueID: Rival] = [:]
 
-    /// The process that has the session was heard.
+    /// Records a heartbeat of the session's holder.
     mutating func holderSpoke(now: MonotonicTime) {
         for incarnation in rivals.keys {
             let first = rivals[incarnation]?.heard?.first ?? now
@@ -28,8 +27,7 @@ struct RegistrationRivals: Sendable {
         }
     }
 
-    /// Another process asks for the id: whether the holder of the session has been proven alive since it
-    /// asked first.
+    /// Records a registration attempt, and returns whether the holder has proven alive since the first attempt.
     mutating func isProvenAlive(to incarnation: UniqueID) -> Bool {
         guard let rival = rivals[incarnation] else {
             if rivals.count >= Self.maxCount { rivals = [:] }

@@ -1,18 +1,17 @@
 internal import Essentials
 internal import Metadata
 
-/// Chooses the brokers of a topic's partitions, one after the other.
+/// Assigns the replicas of a topic's partitions to brokers, one partition at a time.
 ///
-/// What counts, in this order. For the preferred leader: few leaderships of this topic, few of all
-/// topics, few replicas. For every further replica: a rack that this partition does not have yet,
-/// few replicas of this topic, few places behind this leader (so that a dead broker's leaderships
-/// spread over all others), few at this place, few replicas of all topics. What is still equal is
-/// decided by a rotation that starts at random.
+/// The preferred leader is the broker with the fewest leaders of this topic, then of all topics, then the fewest
+/// replicas. A follower prefers, in this order: an unused rack, few replicas of this topic, few partitions as this
+/// leader's first follower (to spread a failed broker's leaderships), few at this position, and few replicas overall.
+/// Ties go round-robin from a random start.
 struct ReplicaPlacement {
     struct Candidate {
         var id: NodeID
         var rack: String?
-        /// Partitions that name it first, of all topics.
+        /// The partitions of all topics whose preferred leader it is.
         var preferred: Int
         /// Replicas of all topics.
         var replicas: Int
@@ -21,17 +20,17 @@ struct ReplicaPlacement {
     private struct Load {
         var preferred = 0
         var replicas = 0
-        /// By leader's index: how often it stands behind that leader.
+        /// By leader index: how often the broker is that leader's first follower.
         var behind: [Int]
-        /// By place in the list of replicas.
+        /// Counts by position among the followers.
         var atPlace: [Int] = []
     }
 
     private var candidates: [Candidate]
-    /// What this topic has given each candidate so far.
+    /// What each candidate has been assigned of this topic.
     private var loads: [Load]
     private let rotation: Int
-    /// Candidates without a rack count as alone in theirs, as far as spreading goes.
+    /// A candidate without a rack counts as a rack of its own.
     private let racks: [Int]
 
     /// `brokers` are in a fixed order and not empty.
@@ -50,8 +49,7 @@ struct ReplicaPlacement {
         }
     }
 
-    /// Goes on where the placement of these partitions ended; `brokers` are as for the other initialiser, with
-    /// these partitions among what they have.
+    /// Continues the placement of existing partitions, which the counts in `brokers` must include.
     init(brokers: [Candidate], continuing partitions: some Sequence<PartitionState>) {
         var places: [NodeID: Int] = [:]
         for (index, broker) in brokers.enumerated() { places[broker.id] = index }
@@ -65,7 +63,7 @@ struct ReplicaPlacement {
         for replicas in known { note(replicas) }
     }
 
-    /// The next partition's replicas, the preferred leader first; at most as many as brokers.
+    /// Returns the next partition's replicas, preferred leader first; at most one per broker.
     mutating func next(replicas count: Int) -> [NodeID] {
         let leader = best(of: candidates.indices) { index in
             Cost(
@@ -96,7 +94,7 @@ struct ReplicaPlacement {
 
     /// Counts a partition of this topic.
     ///
-    /// - Parameter replicas: by index, the preferred leader first; -1 for a broker that is no candidate.
+    /// - Parameter replicas: candidate indices, preferred leader first; -1 for a broker that is not a candidate.
     private mutating func note(_ replicas: [Int]) {
         guard let leader = replicas.first else { return }
         if leader >= 0 { loads[leader].preferred += 1 }
@@ -110,7 +108,7 @@ struct ReplicaPlacement {
         }
     }
 
-    /// The index with the least cost; among equals, the one whose turn it is.
+    /// Returns the index with the lowest cost, breaking ties by the rotation.
     private func best(
         of indices: some Sequence<Int>, by cost: (Int) -> Cost
     ) -> Int {

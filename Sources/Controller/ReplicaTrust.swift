@@ -1,17 +1,16 @@
-/// What a replica that was in the ISR or the ELR still holds after its broker has registered anew.
+/// What a former ISR or ELR member is known to hold after its broker registers again.
 ///
-/// A leader commits a record once every member of the ISR and of the ELR holds it. Under
-/// `flush.policy=commit` a member holds what is on its stable storage, so a crash takes nothing from it that
-/// was ever committed. Under `interval` and `os` the newest records may have been in memory only.
+/// C5: only a replica with all committed records stays in the ELR. Under `flush.policy=commit` a record commits only
+/// once it is synced, so a crash loses none. Under `interval` and `os` the newest may have been in memory only.
 enum ReplicaTrust {
-    /// All that was committed: it remains eligible to lead.
+    /// It has all committed records, and stays eligible.
     case whole
-    /// Perhaps not the newest records: it remains eligible only if nobody else is.
+    /// It may lack the newest records, and stays eligible only as the last candidate.
     case mayLackNewest
 
     /// - Parameters:
-    ///   - stoppedCleanly: the broker's last process proved that it left everything on its disks.
-    ///   - wasOffline: the broker could not use the replica then, so that the proof is not about it.
+    ///   - stoppedCleanly: the broker's previous process shut down cleanly.
+    ///   - wasOffline: the replica was offline then, so the clean shutdown did not cover it.
     ///   - countsOnlyDurable: the partition's records were committed under `flush.policy=commit`.
     init(stoppedCleanly: Bool, wasOffline: Bool, countsOnlyDurable: Bool) {
         self = countsOnlyDurable || (stoppedCleanly && !wasOffline) ? .whole : .mayLackNewest

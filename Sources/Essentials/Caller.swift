@@ -1,14 +1,12 @@
-/// Who sent a request, and over which connection.
-///
-/// This is what access rules, quotas and logs need to know of a client, whatever protocol it speaks.
+/// The sender of a request and its connection, as ACLs, quotas and logs need them in any protocol.
 package struct Caller: Sendable {
-    /// By what a caller has shown who it is.
+    /// How a caller has authenticated.
     package enum Proof: Sendable, Hashable {
         case unproved
         case certificate
-        /// It holds while the user has a credential with this stored key.
+        /// Valid while the user has a credential with this stored key.
         case password(key: [UInt8])
-        /// It holds until `end`, in milliseconds since 1970.
+        /// Valid until `end`, in milliseconds since 1970.
         case token(end: Int64)
         /// The cluster's secret, or the certificate of one of its nodes.
         case node
@@ -16,15 +14,13 @@ package struct Caller: Sendable {
 
     package var principal: Principal
     package private(set) var proof = Proof.unproved
-    /// The other end of the connection: `10.0.0.7:50312`, or `[::1]:50312`.
+    /// The remote address: `10.0.0.7:50312`, or `[::1]:50312`.
     package var address: String
-    /// The name that the client gives itself; `nil` if it gives none.
+    /// The client id that the client sent, if any.
     package var clientID: String?
-    /// The name of the listener that took the connection, as in `listeners`: `PLAINTEXT`.
+    /// The name of the listener that accepted the connection, as in `listeners`: `PLAINTEXT`.
     package var listener: String
-    /// Tells connections apart, for as long as they last.
-    ///
-    /// Limits and memory budgets are counted by it.
+    /// Identifies the connection while it is open; the key for limits and memory accounts.
     package var connection: ObjectIdentifier
     /// What the request in progress depends on; `nil` outside a request, and if nothing can be revoked.
     package var grants: (any RevocableGrants)?
@@ -51,7 +47,7 @@ package struct Caller: Sendable {
         }
     }
 
-    /// The IP address alone; one of IPv4 is written as such also if it has come to a socket of IPv6.
+    /// The IP address without the port; an IPv4-mapped IPv6 address is written as IPv4.
     package var host: String {
         let host = address[..<(address.lastIndex(of: ":") ?? address.endIndex)].filter {
             $0 != "[" && $0 != "]"
@@ -66,7 +62,7 @@ package struct Caller: Sendable {
     }
 }
 
-/// A user as access rules name it: `User:alice` in Kafka.
+/// A user as ACLs name it: `User:alice` in Kafka.
 ///
 /// Principals are compared by their bytes (X9), so use this type as a key, and not `name`.
 package struct Principal: Sendable, Hashable, Comparable, CustomStringConvertible {
@@ -76,12 +72,12 @@ package struct Principal: Sendable, Hashable, Comparable, CustomStringConvertibl
         self.name = name
     }
 
-    /// Whoever has not proved who they are.
+    /// An unauthenticated client.
     package static let anonymous = Principal(name: "ANONYMOUS")
-    /// Whoever has the cluster's secret.
+    /// A caller with the cluster secret.
     package static let node = Principal(name: "(node)")
 
-    /// Whether a user may have this name: it has no other meaning in rules and logs.
+    /// Whether a user may have this name: it is not reserved in ACLs or logs.
     package var isOrdinary: Bool {
         !name.isEmpty && name != "*" && self != .anonymous && self != .node
     }

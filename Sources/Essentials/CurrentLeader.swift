@@ -1,14 +1,12 @@
-/// Who leads a partition, in which epoch, and where it listens.
+/// A partition's leader, its epoch and its address.
 ///
-/// A refusal tells it, so that its reader can go there without asking for metadata first (KIP-951).
+/// Errors carry it, so that a client can retry at the leader without refreshing its metadata (KIP-951).
 package struct CurrentLeader: Hashable, Sendable {
     package var id: NodeID
     package var epoch: LeaderEpoch
     package var host: String
     package var port: Int
-    /// The topic that is meant; `nil` if that is not told.
-    ///
-    /// Another one of its name has leader epochs of its own.
+    /// The topic's id, if given; a recreated topic has its own leader epochs.
     package var topic: TopicID?
 
     package init(

@@ -1,8 +1,8 @@
-/// Why something that a caller asked for was not done, in Kafka's terms and in gRPC's.
+/// The error of a request, with both a Kafka error code and a gRPC status.
 ///
-/// Services throw it; each protocol that clients speak writes it in its own form.
+/// Services throw it, and each protocol encodes it in its own form.
 package struct Failure: Error, Sendable, Equatable {
-    /// What kind of failure it is: gRPC's status codes, with their numbers.
+    /// The gRPC status codes, with their numbers.
     package enum Status: Int, Sendable, CaseIterable {
         case ok = 0
         case cancelled
@@ -24,19 +24,19 @@ package struct Failure: Error, Sendable, Equatable {
     }
 
     package var status: Status
-    /// The Kafka error, where there is one that fits.
+    /// The Kafka error code, if one applies.
     package var code: ErrorCode?
     /// Says what went wrong and what to do.
     package var message: String
-    /// The server has certainly not acted on the call: it may be sent again, anywhere.
+    /// Whether the server has certainly not acted on the request, so that it is safe to retry anywhere.
     package var isUnprocessed: Bool
     /// Nothing listens at the address.
     package var isConnectionRefused = false
     /// Set if an authentication attempt is queued: the server holds the request, and repeats the attempt after this time.
     package var retryDelayMilliseconds: Int16?
-    /// The leader of the partition that this is about, if that is known and was why the call failed.
+    /// The partition's current leader, if it is known and the request failed for being sent elsewhere.
     package var currentLeader: CurrentLeader?
-    /// Because of which records a batch was refused, by their places in it; empty if it was not for single records.
+    /// The indices of the records that caused a batch to be rejected; empty if no single record did.
     package var refusedRecords: [Int32] = []
 
     /// A failure with a Kafka error; the status follows from it.
@@ -61,9 +61,9 @@ package struct Failure: Error, Sendable, Equatable {
             + String(decoding: message.utf8.suffix(1_000), as: UTF8.self)
     }
 
-    /// Whether the same call may succeed later or elsewhere.
+    /// Whether the same request may succeed later or at another node.
     ///
-    /// The effect of a call that was not `isUnprocessed` is unknown all the same.
+    /// Unless `isUnprocessed` is set, the outcome of the failed attempt is still unknown.
     package var isRetriable: Bool {
         if isUnprocessed { return true }
         if let code { return code.isRetriable }
@@ -78,7 +78,7 @@ extension Failure: CustomStringConvertible {
 }
 
 extension Failure.Status {
-    /// The status that says most nearly what the Kafka error says.
+    /// Maps a Kafka error code to the closest status.
     init(_ code: ErrorCode) {
         self =
             switch code {
@@ -153,7 +153,6 @@ extension Failure.Status {
         }
     }
 
-    /// The status with that name.
     package init?(name: String) {
         guard let status = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = status

@@ -1,6 +1,6 @@
-/// Traps, in release builds too, when one of our own rules is broken, and says with which values.
+/// Traps with a message if an invariant is violated, in release builds too.
 ///
-/// For bugs of ours only: what comes from a network, a disk or a user throws instead.
+/// Use it for our own bugs only; invalid input from a network, a disk or a user must throw.
 @inlinable
 package func invariant(
     _ condition: @autoclosure () -> Bool,

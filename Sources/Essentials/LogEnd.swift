@@ -1,7 +1,6 @@
-/// Where a replica's log ends.
+/// The end of a replica's log, ordered by last leader epoch and then by offset.
 ///
-/// Of two logs the one whose last record is of a later leader epoch has more of
-/// what was committed, and of the same epoch the longer one.
+/// The greater of two logs has at least as many committed records.
 package struct LogEnd: Equatable, Comparable, Sendable {
     /// The epoch of the last record; `none` for an empty log.
     package var epoch: LeaderEpoch

@@ -1,6 +1,6 @@
-/// A moment on a clock that never steps back, in nanoseconds since an arbitrary start.
+/// An instant on a monotonic clock, in nanoseconds since an arbitrary start.
 ///
-/// State machines are handed the time; only the code around them reads a clock.
+/// State machines take the time as an argument, and never read a clock.
 package struct MonotonicTime: Hashable, Sendable {
     package var nanoseconds: Int64
 
@@ -37,7 +37,7 @@ extension MonotonicTime: Comparable, CustomStringConvertible {
 }
 
 extension Duration {
-    /// The whole nanoseconds in this duration, held at `Int64`'s limits.
+    /// The whole nanoseconds in this duration, clamped to the range of `Int64`.
     package var nanoseconds: Int64 {
         let (seconds, attoseconds) = components
         let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)

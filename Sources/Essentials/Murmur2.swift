@@ -1,5 +1,4 @@
-/// The 32-bit MurmurHash2 that Kafka's clients place keys with, so that a key lands on the same
-/// partition whichever client wrote it.
+/// Returns the 32-bit MurmurHash2 by which Kafka's clients partition keys.
 ///
 /// Source: Austin Appleby's MurmurHash2, with Kafka's seed 0x9747b28c.
 package func murmur2(_ key: UnsafeRawBufferPointer) -> UInt32 {

@@ -1,8 +1,7 @@
 extension Sequence {
-    /// Leaves out what has the same key as something before it.
+    /// Returns the first element for each key, in order.
     ///
-    /// A request of a few bytes would else have an answer of any length, by naming the same thing often. Clients that
-    /// do so get one answer for it.
+    /// X4: without it, a small request could get a huge response by naming the same resource repeatedly.
     package func withoutRepetition<Key: Hashable>(by key: (Element) -> Key) -> [Element] {
         var known: Set<Key> = []
         return filter { known.insert(key($0)).inserted }

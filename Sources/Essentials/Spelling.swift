@@ -1,7 +1,6 @@
-/// The known name that `name` was most likely meant to be: the one with the fewest letters to change,
-/// if few enough to be a slip of the hand, or else one that begins with it.
+/// Suggests the known name that `name` is most likely a typo of, or else one that starts with it.
 ///
-/// - Returns: `nil` when no known name is near.
+/// - Returns: `nil` if no known name is close.
 package func nearest(to name: String, among known: some Sequence<String>) -> String? {
     guard name.utf8.count <= maxLetters else { return nil }
     let limit = 1 + name.utf8.count / 5
@@ -21,7 +20,7 @@ package func nearest(to name: String, among known: some Sequence<String>) -> Str
 /// A longer name is untrusted input, and no misspelling of a known one.
 private let maxLetters = 300
 
-/// Insertions, deletions, replacements and swaps of neighbours that turn one word into the other.
+/// Counts the insertions, deletions, substitutions and transpositions between two words, ignoring case.
 func editDistance(_ left: String, _ right: String) -> Int {
     let left = Array(left.lowercased().utf8)
     let right = Array(right.lowercased().utf8)

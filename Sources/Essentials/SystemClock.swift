@@ -1,17 +1,15 @@
 internal import Glibc
 
-/// The one place that reads the clocks of the machine.
+/// The one place that reads the system's clocks.
 ///
-/// State machines are handed the time, and code on an event loop asks its loop; everything else asks here.
+/// State machines take the time as an argument, and code on an event loop uses the loop's clock.
 package enum SystemClock {
-    /// The clock that never steps back: for waiting, deadlines and ages.
-    ///
-    /// It counts as SwiftNIO's deadlines do, so that both can be compared.
+    /// The monotonic time, for deadlines and ages; comparable with SwiftNIO's deadlines.
     package static var now: MonotonicTime {
         MonotonicTime(nanoseconds: nanoseconds(CLOCK_MONOTONIC))
     }
 
-    /// The time of day in milliseconds since 1970, for record timestamps and for people: it may step back.
+    /// The wall-clock time in milliseconds since 1970, for timestamps; it may jump backward.
     package static var unixMilliseconds: Int64 {
         nanoseconds(CLOCK_REALTIME) / 1_000_000
     }

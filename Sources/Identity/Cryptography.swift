@@ -2,7 +2,7 @@ internal import CCrypto
 internal import Essentials
 internal import FoundationEssentials
 
-/// A hash function, and what libcrypto builds on it.
+/// A hash function, with libcrypto's HMAC, PBKDF2 and signature verification.
 package enum Digest: Sendable {
     case sha256, sha384, sha512
 
@@ -26,7 +26,7 @@ package enum Digest: Sendable {
         }
     }
 
-    /// PBKDF2 (RFC 8018), which takes a millisecond or more on purpose.
+    /// Derives a key with PBKDF2 (RFC 8018), which deliberately takes a millisecond or more.
     func stretch(_ password: String, salt: [UInt8], iterations: Int) -> [UInt8] {
         output {
             PKCS5_PBKDF2_HMAC(
@@ -35,7 +35,7 @@ package enum Digest: Sendable {
         }
     }
 
-    /// Whether the owner of a key has signed the message.
+    /// Verifies a signature.
     ///
     /// - Parameter publicKey: a SubjectPublicKeyInfo in DER.
     func verifies(_ signature: [UInt8], of message: [UInt8], publicKey: [UInt8]) -> Bool {
@@ -63,17 +63,17 @@ package enum Digest: Sendable {
 }
 
 extension [UInt8] {
-    /// Bytes from the system's generator, which is fit for keys.
+    /// Returns cryptographically secure random bytes.
     package static func random(count: Int) -> [UInt8] {
         (0..<count).map { _ in .random(in: 0...255) }
     }
 
-    /// Compares in a time that does not tell where the bytes differ.
+    /// Compares in constant time.
     package func equalsSecret(_ other: [UInt8]) -> Bool {
         count == other.count && CRYPTO_memcmp(self, other, count) == 0
     }
 
-    /// Reads either alphabet of RFC 4648, with or without padding.
+    /// Decodes either base64 alphabet of RFC 4648, with or without padding.
     package init?(base64 text: some StringProtocol) {
         self.init(base64Digits: Array(text.utf8))
     }

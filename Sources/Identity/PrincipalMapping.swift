@@ -1,6 +1,6 @@
 package import Essentials
 
-/// Makes the name of a user from the subject of a certificate, by `ssl.principal.mapping.rules` (KIP-371).
+/// Maps a certificate's subject to a user name by `ssl.principal.mapping.rules` (KIP-371).
 package struct PrincipalMapping: Sendable {
     private struct Rule {
         var pattern: String
@@ -11,9 +11,9 @@ package struct PrincipalMapping: Sendable {
 
     private var rules: [Rule] = []
 
-    /// Reads rules such as `RULE:^CN=(.*?),OU=people$/$1/L,DEFAULT`.
+    /// Parses rules such as `RULE:^CN=(.*?),OU=people$/$1/L,DEFAULT`.
     ///
-    /// - Throws: `INVALID_CONFIG`, with the place that can't be read.
+    /// - Throws: `INVALID_CONFIG`, quoting the text that cannot be parsed.
     package init(_ text: String) throws(Failure) {
         let form = #/\s*(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)/#
         var rest = text[...]
@@ -22,7 +22,7 @@ package struct PrincipalMapping: Sendable {
             else {
                 throw Failure(
                     .invalidConfig,
-                    "ssl.principal.mapping.rules can't be read from '\(rest)' on; write DEFAULT, or "
+                    "ssl.principal.mapping.rules is invalid at '\(rest)'; write DEFAULT, or "
                         + "RULE:pattern/replacement/ with an optional L or U")
             }
             rules.append(
@@ -57,7 +57,7 @@ package struct PrincipalMapping: Sendable {
         return nil
     }
 
-    /// Changes the case of all letters but those that would turn into a different letter, and the name into another user's.
+    /// Changes the case of a name, except for letters whose mapping could turn it into another user's name.
     ///
     /// Those are the Ohm, Kelvin and Angstrom signs, and letters such as `ſ` and `ı` whose other case is ASCII (X9).
     private static func changingCase(

@@ -4,9 +4,9 @@ package import Essentials
 /// The server's side of SCRAM between the client's first message and its last (RFC 5802, RFC 7677).
 package struct ScramChallenge: Sendable {
     package let user: String
-    /// For a user who does not exist it is made up, so that answers do not tell who exists.
+    /// A decoy for an unknown user, so that responses do not reveal which users exist.
     package let credential: ScramCredential
-    /// What the client is sent.
+    /// The server-first message.
     package let message: String
     private let mechanism: ScramMechanism
     private let header: String
@@ -15,9 +15,9 @@ package struct ScramChallenge: Sendable {
     private let nonce: String
 
     /// - Parameters:
-    ///   - saltKey: see `ScramCredential.madeUp`.
+    ///   - saltKey: see `ScramCredential.decoy`.
     ///   - serverNonce: random unless given.
-    /// - Throws: `SASL_AUTHENTICATION_FAILED` for a message that is not the first of SCRAM.
+    /// - Throws: `SASL_AUTHENTICATION_FAILED` unless `text` is a client-first message.
     package init(
         _ mechanism: ScramMechanism, first text: String, in image: AccessImage, saltKey: [UInt8],
         serverNonce: String? = nil
@@ -30,7 +30,7 @@ package struct ScramChallenge: Sendable {
         else {
             throw Failure(
                 .saslAuthenticationFailed,
-                "this is not the first message of SCRAM without channel binding")
+                "expected a SCRAM client-first message without channel binding")
         }
         self.mechanism = mechanism
         let unescaped = Array(name.utf8).replacing("=2C".utf8, with: ",".utf8)
@@ -46,11 +46,11 @@ package struct ScramChallenge: Sendable {
         message = "r=\(nonce),s=\(credential.salt.base64),i=\(credential.iterations)"
     }
 
-    /// The server's last message if the client's proves that it knows the password; else `nil`.
+    /// Returns the server-final message; `nil` if the client-final message does not prove the password.
     package func answer(to text: String) -> String? {
         let fields = text.fields(separatedBy: ",")
         guard fields.count >= 3, fields[0].hasSameBytes(as: "c=" + Array(header.utf8).base64),
-            // librdkafka before 2.6.1 sends its own part twice.
+            // librdkafka before 2.6.1 sends the client nonce twice.
             ["r=\(nonce)", "r=\(clientNonce)\(nonce)"].contains(where: fields[1].hasSameBytes),
             let last = fields.last, last.hasPrefix("p="),
             let proof = [UInt8](base64: last.dropFirst(2)), proof.count == mechanism.hashBytes
@@ -93,14 +93,16 @@ extension ScramCredential {
             serverKey: digest.hmac("Server Key", key: saltedPassword))
     }
 
-    /// Derives a key for `madeUp` from the cluster secret; slow, because anybody can test guesses against a made-up salt.
+    /// Derives a key for `decoy` from the cluster secret; slow, because an attacker can test guesses against a decoy's
+    /// salt.
     package static func saltKey(fromSecret secret: String) -> [UInt8] {
         Digest.sha256.stretch(secret, salt: Array("millrace salt key".utf8), iterations: 100_000)
     }
 
-    /// A credential that no password fits, with the shape of one of the real ones in `image`.
+    /// Returns a credential that no password matches, with the shape of a real one in `image`.
     ///
-    /// Its salt and iteration count are the same on all nodes and after a restart, and can't be computed without the key.
+    /// Its salt and iteration count are the same on all nodes and after a restart, and can't be computed without the
+    /// key.
     /// - Parameter saltKey: a secret of all nodes, which is used while the image has none.
     package static func madeUp(
         for user: String, _ mechanism: ScramMechanism, in image: AccessImage, saltKey: [UInt8]
@@ -129,16 +131,16 @@ extension ScramCredential {
             iterations: shape?.iterations ?? allowedIterations.lowerBound)
     }
 
-    /// Whether this was made of the password; it takes a millisecond or more.
+    /// Verifies a password, which takes a millisecond or more.
     package func fits(_ password: String, _ mechanism: ScramMechanism) -> Bool {
         ScramCredential(mechanism, password: password, salt: salt, iterations: iterations)
             .storedKey.equalsSecret(storedKey)
     }
 
-    /// A quick hash by which this process can recognize a password that has fitted before.
+    /// Returns a fast hash by which this process can recognize a password that it has already verified.
     ///
-    /// The password is the key of an HMAC, as it is in PBKDF2. So all spellings that fit, such as those with zero bytes
-    /// at the end, have one fingerprint.
+    /// The password is an HMAC key, as in PBKDF2, so all variants that match, such as those with trailing zero bytes,
+    /// have the same fingerprint.
     package func fingerprint(of password: String, _ mechanism: ScramMechanism) -> [UInt8] {
         mechanism.digest.hmac((Self.processKey + storedKey).base64, key: Array(password.utf8))
     }

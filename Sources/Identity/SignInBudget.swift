@@ -1,13 +1,13 @@
 package import Essentials
 
-/// Bounds what attempts to sign in may cost a node, and how fast a password can be guessed.
+/// Limits the CPU time that failed authentication attempts cost a node, and the rate of password guesses.
 ///
-/// Each failure takes a share of time from a budget. Up to `credit` may be taken in advance. While a budget is used up,
-/// connections queue for it in the order of their arrival, and a success takes nothing from it. So a client with a wrong
-/// password delays others at its address by one turn, and does not lock them out (X10). An attempt waits *before* it is
-/// checked: otherwise the lack of a quick response would tell an attacker that a guess is wrong.
+/// Each failure is charged to a time budget, which may be overdrawn by `credit`. While a budget is exhausted,
+/// connections queue for it in arrival order; a success costs nothing. X10: a client with a wrong password thus delays
+/// others at its address but does not lock them out. An attempt waits *before* it is checked, or the delay would tell
+/// an attacker that the guess is wrong.
 package struct SignInBudget: Sendable {
-    /// Whose time is counted.
+    /// The key of a budget.
     private enum Payer: Hashable, Sendable {
         case everybody
         case host(String)
@@ -19,7 +19,7 @@ package struct SignInBudget: Sendable {
         var host: String
         var connection: ObjectIdentifier
         var since: MonotonicTime
-        /// When it was told to ask again.
+        /// When the connection is due to retry.
         var due: MonotonicTime
     }
 
@@ -30,7 +30,7 @@ package struct SignInBudget: Sendable {
     private static let maxWaiters = 256
     private static let maxWaitersOfHost = 64
     private static let maxWait = Duration.seconds(10)
-    /// The time between the turns of two waiters, if the first one succeeds.
+    /// The interval between two waiters, if the first one succeeds.
     private static let spacing = Duration.milliseconds(10)
     /// A waiter that is this late has closed its connection.
     private static let grace = Duration.milliseconds(250)
@@ -41,10 +41,10 @@ package struct SignInBudget: Sendable {
 
     package init() {}
 
-    /// Admits a guess at a user's password.
+    /// Admits a password attempt for a user.
     ///
-    /// - Throws: `THROTTLING_QUOTA_EXCEEDED`. If it has `retryDelayMilliseconds`, the connection holds a place in the queue
-    ///   and has to ask again after that time; if not, the queue is too long.
+    /// - Throws: `THROTTLING_QUOTA_EXCEEDED`. With `retryDelayMilliseconds`, the connection is queued and must retry
+    ///   after that time; without it, the queue is full or the wait has timed out.
     package mutating func admitGuess(
         at user: Principal, by caller: Caller, now: MonotonicTime
     ) throws(Failure) {
@@ -52,7 +52,7 @@ package struct SignInBudget: Sendable {
         try admit(caller, to: payer, after: debt(of: payer, now: now), now: now)
     }
 
-    /// Admits the costly check of a password or a signature; a host that has not failed lately does not wait for others.
+    /// Admits the costly check of a password or a signature; a host without recent failures never waits.
     ///
     /// - Throws: as `admitGuess` does.
     package mutating func admitCheck(of caller: Caller, now: MonotonicTime) throws(Failure) {
@@ -62,7 +62,7 @@ package struct SignInBudget: Sendable {
         try admit(caller, to: payer, after: hasFailed ? wait : .zero - Self.credit, now: now)
     }
 
-    /// How long it takes until the payer is within its credit again; negative by the credit that it has left.
+    /// Returns the time until the payer is within its credit again; negative while credit is left.
     private func debt(of payer: Payer, now: MonotonicTime) -> Duration {
         (buckets[payer]?.debt(now: now) ?? .zero) - Self.credit
     }
@@ -101,24 +101,24 @@ package struct SignInBudget: Sendable {
         throw failure
     }
 
-    /// A check has failed, which took `time`: a tenth of a core may go to such checks, and a fiftieth to one host's.
+    /// Charges a failed check that took `time`; such checks may use 10 % of a core, and 2 % per host.
     package mutating func failed(
         after time: Duration, host: String, now: MonotonicTime
     ) {
-        // A check that took longer was interrupted, which is not the client's doing.
+        // A longer check was preempted, which is not the client's fault.
         let time = min(time, Self.maxCharge / 50)
         charge(time * 10, to: .everybody, now: now)
         charge(time * 50, to: .host(host), now: now)
     }
 
-    /// A password was wrong: after twenty of them, two a second may be tried.
+    /// Charges a wrong password; after a burst of twenty, two per second are admitted.
     package mutating func guessed(user: Principal, host: String, now: MonotonicTime) {
         charge(.milliseconds(500), to: .user(user, host: host), now: now)
     }
 
     private mutating func charge(_ time: Duration, to payer: Payer, now: MonotonicTime) {
         if buckets.count >= Self.maxPayers {
-            // Those that have used the most are kept, so that a flood of names does not clear their debts.
+            // Keeps the largest debts, so that a flood of names cannot clear them.
             let kept = buckets.sorted { $0.value.fullAt > $1.value.fullAt }.prefix(
                 Self.maxPayers / 2)
             buckets = Dictionary(uniqueKeysWithValues: kept.map { ($0.key, $0.value) })

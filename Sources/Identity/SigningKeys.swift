@@ -5,7 +5,7 @@ internal import SwiftProtobuf
 package struct SigningKeys: Equatable, Sendable {
     private struct Key: Equatable {
         var id: String
-        /// What may be signed with it, by the names of RFC 7518; a token can't choose any other.
+        /// The algorithms (RFC 7518) allowed with this key; a token cannot choose another.
         var algorithms: [String]
         /// A SubjectPublicKeyInfo in DER.
         var encoded: [UInt8]
@@ -22,7 +22,7 @@ package struct SigningKeys: Equatable, Sendable {
         }
         guard !keys.isEmpty else {
             throw Failure(
-                .invalidConfig, "it is no JSON Web Key Set with an RSA or EC key for signatures")
+                .invalidConfig, "it is not a JSON Web Key Set with an RSA or EC signing key")
         }
     }
 
@@ -46,7 +46,7 @@ package struct SigningKeys: Equatable, Sendable {
         }
     }
 
-    /// - Parameter id: of the key; empty if the token does not say.
+    /// - Parameter id: the key id; empty if the token has none.
     func verify(_ signature: [UInt8], of message: [UInt8], algorithm: String, id: String) -> Bool {
         let digest: Digest =
             algorithm.hasSuffix("256") ? .sha256 : algorithm.hasSuffix("384") ? .sha384 : .sha512
@@ -83,7 +83,7 @@ extension JSONObject {
         fields = object.fields
     }
 
-    /// The text with each `\u` escape replaced by what it stands for.
+    /// Returns the text with its `\u` escapes decoded.
     private static func unescaped(_ bytes: [UInt8]) -> String {
         var rest = Array(String(decoding: bytes, as: UTF8.self).utf16)[...]
         var units: [UInt16] = []
@@ -118,7 +118,7 @@ extension JSONObject {
     }
 }
 
-/// Writes keys and signatures as libcrypto reads them (X.690, RFC 3279, RFC 5480).
+/// Encodes keys and signatures for libcrypto (X.690, RFC 3279, RFC 5480).
 private enum DER {
     static let rsa: [UInt8] = [6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1, 5, 0]
     static let ellipticCurve: [UInt8] = [6, 7, 0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1]
@@ -128,7 +128,7 @@ private enum DER {
     static func sequence(_ content: [UInt8]) -> [UInt8] { value(tag: 0x30, content) }
     static func bits(_ content: [UInt8]) -> [UInt8] { value(tag: 3, [0] + content) }
 
-    /// A sequence of numbers without a sign, each with its highest byte first.
+    /// Encodes a sequence of unsigned big-endian integers.
     static func integers(_ numbers: [UInt8]...) -> [UInt8] {
         sequence(
             numbers.flatMap { number in

@@ -1,7 +1,7 @@
 package import Essentials
 internal import SwiftProtobuf
 
-/// Which bearer tokens are taken: signed JSON Web Tokens that are meant for this cluster (RFC 7519, RFC 8725).
+/// Validates bearer tokens: signed JSON Web Tokens issued for this cluster (RFC 7519, RFC 8725).
 package struct TokenRules: Sendable {
     private let issuer: String?
     private let audiences: [String]
@@ -18,15 +18,15 @@ package struct TokenRules: Sendable {
         self.userClaim = userClaim
     }
 
-    /// Tells whose token it is, and until when it is taken; times are milliseconds since 1970.
+    /// Returns a token's user and expiry; times are milliseconds since 1970.
     ///
-    /// - Throws: `SASL_AUTHENTICATION_FAILED`, with what is wrong with the token.
+    /// - Throws: `SASL_AUTHENTICATION_FAILED`, with the reason.
     package func check(
         _ token: String, keys: SigningKeys, now: Int64
     ) throws(Failure) -> (user: Principal, end: Int64) {
         let parts = token.fields(separatedBy: ".")
         let decoded = parts.prefix(3).compactMap { [UInt8](base64: $0) }
-        let malformed = Failure(.saslAuthenticationFailed, "the token is no JSON Web Token")
+        let malformed = Failure(.saslAuthenticationFailed, "the token is not a JSON Web Token")
         guard parts.count == 3, decoded.count == 3, decoded[0].count <= Self.maxHeaderBytes,
             let header = JSONObject(decoded[0]), header.fields["crit"] == nil
         else { throw malformed }
@@ -43,10 +43,10 @@ package struct TokenRules: Sendable {
     func check(_ claims: JSONObject, now: Int64) throws(Failure) -> (user: Principal, end: Int64) {
         let seconds = Double(now) / 1000
         let end = claims["exp"].numberValue + Self.clockSkew
-        try require(seconds < end, "has expired, or does not say when it will; get a new one")
+        try require(seconds < end, "has expired or has no expiry time; get a new one")
         try require(claims["nbf"].numberValue <= seconds + Self.clockSkew, "is not valid yet")
         try require(
-            issuer?.hasSameBytes(as: claims["iss"].stringValue) ?? true, "is of another issuer")
+            issuer?.hasSameBytes(as: claims["iss"].stringValue) ?? true, "is from another issuer")
         let named = ([claims["aud"]] + claims["aud"].listValue.values).map(\.stringValue)
         try require(
             named.contains { audiences.contains(where: $0.hasSameBytes) }, "is for another audience"

@@ -1,13 +1,13 @@
 package import Essentials
 
-/// The tokens that were found good lately, so that a signature is checked once and not for each call.
+/// A cache of validated tokens, so that a signature is verified once and not for every request.
 package struct VerifiedTokens: Sendable {
     package enum Finding: Equatable, Sendable {
         /// `end` is in milliseconds since 1970.
         case good(user: Principal, end: Int64)
-        /// The same header and claims were good with another signature.
+        /// The same header and claims were valid with another signature.
         ///
-        /// Whoever has one signature can write it in many ways, each of which has to be checked.
+        /// One signature has many encodings, each of which must be verified.
         case signedOtherwise
         case unknown
     }
@@ -23,7 +23,7 @@ package struct VerifiedTokens: Sendable {
 
     /// The keys with which all entries were checked.
     private var keys: SigningKeys?
-    /// By the hash of the part of the token that is signed.
+    /// Keyed by the hash of the token's signed part.
     private var entries: [[UInt8]: Entry] = [:]
 
     package init() {}
@@ -38,7 +38,7 @@ package struct VerifiedTokens: Sendable {
         return .good(user: entry.user, end: entry.end)
     }
 
-    /// Remembers a token that has passed `TokenRules.check` with these keys.
+    /// Caches a token that has passed `TokenValidator.check` with these keys.
     package mutating func add(_ token: String, user: Principal, end: Int64, keys: SigningKeys) {
         if keys != self.keys || entries.count >= Self.maxCount { entries = [:] }
         self.keys = keys

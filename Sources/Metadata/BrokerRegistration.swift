@@ -1,26 +1,26 @@
 package import Configuration
 package import Essentials
 
-/// A broker as the metadata log knows it.
+/// A broker's registration in the metadata log.
 package struct BrokerRegistration: Equatable, Sendable {
     package var id: NodeID
-    /// Drawn afresh by every start of the process.
+    /// A random id for each start of the process.
     package var incarnation: UniqueID
     /// The offset of the registration record, so no two registrations share one.
     package var epoch: BrokerEpoch
-    /// Where clients and other brokers reach it.
+    /// The address advertised to clients and other brokers.
     package var host: String
     package var port: Int
-    /// Where the clients of its other listeners reach it.
+    /// The advertised addresses of its other listeners.
     package var otherListeners: [ListenerAddress]
     package var rack: String?
     /// The log directories it opened.
     package var directories: [DirectoryID]
-    /// Those that it has and could not open when it registered.
+    /// The directories that it could not open when it registered.
     package var offlineDirectories: [DirectoryID]
-    /// Those that it had and that were gone when it registered; see `forgetLostDirectories`.
+    /// Former directories that were missing when it registered; see `forgetLostDirectories`.
     package var lostDirectories: [DirectoryID]
-    /// Registered, but not serving: leads nothing, in no ISR.
+    /// A fenced broker leads nothing and is in no ISR.
     package var fenced: Bool
     package var inControlledShutdown: Bool
     /// The levels of `metadata.version` that its release supports; `nil` if it registered at level 1.
@@ -49,15 +49,14 @@ package struct BrokerRegistration: Equatable, Sendable {
         self.featureLevels = featureLevels
     }
 
-    /// A broker that is unfenced has told which of its logs are lost: any other that is missing from then on
-    /// is one that was never made.
+    /// Clears the lost directories of an unfenced broker, which has reported its lost logs by then.
     ///
-    /// As long as a directory can't be opened nobody can tell what is lost.
+    /// Any log that is missing later was never created. While a directory is offline, what is lost remains unknown.
     mutating func forgetLostDirectories() {
         if offlineDirectories.isEmpty { lostDirectories = [] }
     }
 
-    /// This broker with the address that the caller is to be told: that of the listener which it has come to.
+    /// Returns this broker with the address advertised on the caller's listener.
     package func seen(by caller: Caller) -> BrokerRegistration {
         guard let address = otherListeners.first(where: { $0.name == caller.listener }) else {
             return self

@@ -1,20 +1,20 @@
 package import Essentials
 internal import HashTreeCollections
 
-/// The ids of the topics that were deleted last.
+/// The ids of the most recently deleted topics.
 ///
-/// Only they tell a log that may be removed from one whose topic the metadata have lost, as after the loss
-/// of all controllers. An id that is forgotten here costs disk space until a person looks, not records.
+/// They distinguish a log that may be deleted from one whose topic the metadata has lost, as after the loss of all
+/// controllers. Forgetting an id only costs disk space until an operator removes the log.
 package struct DeletedTopics: Equatable, Sendable {
     /// How many are remembered.
     package static let limit = 100_000
     /// How many go into one record of a snapshot.
     private static let chunk: Int64 = 1_000
 
-    /// The number of each deletion, counted from the cluster's first.
+    /// The sequence number of each deletion, counted from the cluster's first.
     private(set) var numbers: TreeDictionary<TopicID, Int64> = [:]
     private var ids: TreeDictionary<Int64, TopicID> = [:]
-    /// The numbers in `ids`: all of them.
+    /// The keys of `ids`, which are contiguous.
     private var range: Range<Int64> = 0..<0
 
     package init() {}
@@ -36,7 +36,7 @@ package struct DeletedTopics: Equatable, Sendable {
         range = range.lowerBound + 1..<range.upperBound
     }
 
-    /// Adds what a snapshot's record says.
+    /// Adds the ids of a snapshot record.
     mutating func append(_ new: [TopicID], first: Int64) throws(MetadataError) {
         if isEmpty, first >= 0 { range = first..<first }
         guard first == range.upperBound else {
@@ -45,7 +45,7 @@ package struct DeletedTopics: Equatable, Sendable {
         for id in new { insert(id) }
     }
 
-    /// Numbers that belong into one record each.
+    /// The range of sequence numbers for each snapshot record.
     var chunks: [Range<Int64>] {
         stride(from: range.lowerBound, to: range.upperBound, by: Int(Self.chunk)).map {
             $0..<min($0 + Self.chunk, range.upperBound)

@@ -1,26 +1,26 @@
-/// Why a partition got another leader, or lost the one it had; for people, and nothing depends on it.
+/// Why a partition's leader changed, as shown to operators.
 package enum ElectionReason: Int32, CaseIterable, Sendable {
-    /// The leader's broker was silent for too long, or its process had ended.
+    /// The leader's session expired, or its process ended.
     case brokerFenced = 1
-    /// The leader's broker stopped in order.
+    /// The leader's broker shut down gracefully.
     case brokerStopped = 2
-    /// Another process took the place of the leader's broker before the end of the old one was noticed.
+    /// The leader's broker registered again before its failure was detected.
     case brokerRestarted = 3
-    /// The broker of a replica that may lead serves again.
+    /// The broker of an eligible replica is active again.
     case brokerReturned = 4
-    /// The leader's broker can't use its log any more.
+    /// The leader's log went offline.
     case replicaOffline = 5
-    /// A replica that may lead can be used again.
+    /// An eligible replica came back online.
     case replicaOnline = 6
     /// The preferred replica is in sync, and leads again.
     case preferred = 7
     /// An operator asked for it.
     case requested = 8
-    /// The partition has got other replicas.
+    /// A reassignment completed.
     case reassigned = 9
-    /// No replica was left that certainly had all committed records, and one leads that may lack some.
+    /// A replica was elected that may lack committed records; the logs of replicas that it removes are kept.
     case unclean = 10
-    /// The metadata had lost who led.
+    /// The metadata had lost the partition's state.
     case restored = 11
     /// The other brokers could not reach the leader.
     case leaderUnreachable = 12

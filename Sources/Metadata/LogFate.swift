@@ -1,27 +1,26 @@
 package import Essentials
 internal import HashTreeCollections
 
-/// What is to become of a log on a broker's disk.
+/// What a broker does with a log that it finds on its disk.
 package enum LogFate: Equatable, Sendable {
-    /// It is the log of a replica that the broker holds.
+    /// The log belongs to a replica of this broker.
     case assigned
-    /// Its topic was deleted, or its replica was taken from this broker, and it goes too.
+    /// The topic was deleted or the replica was reassigned, so the log is deleted.
     case deleted
-    /// Nothing is known that would allow to delete it: it is set aside, and can be brought back.
+    /// Nothing justifies deleting the log, so it is quarantined as a stray and can be restored.
     ///
-    /// The metadata may have been lost, or be older than the log, or another cluster's.
+    /// The metadata may have been lost, be older than the log, or belong to another cluster.
     case unknown
 }
 
-/// What a broker knows about the logs on its disks.
+/// Decides the disposition of each log on a broker's disks.
 package struct LogFates: Sendable {
     package let broker: NodeID
     package var image: MetadataImage
-    /// Whether the image may be older than the logs, since nothing shows that it continues what this broker went by
-    /// when it last ran.
+    /// Whether the image may be older than the logs: nothing shows that it continues the metadata of the last run.
     ///
-    /// A replica that it calls a former one may have come back since. Its log need not show that: of a leader epoch
-    /// without records a follower's log knows nothing.
+    /// A former replica in such an image may have been added again since. Its log need not show that, because a
+    /// follower's log does not record a leader epoch without records.
     package var mayBeOlder = false
     /// Topics whose deletion this broker has applied as a record.
     ///
@@ -43,16 +42,16 @@ package struct LogFates: Sendable {
             .replicas.contains(broker) == true
     }
 
-    /// - Parameter lastEpoch: the newest leader epoch that the log knows of; asked for only where that decides.
+    /// - Parameter lastEpoch: the latest leader epoch in the log; evaluated only if needed.
     package func fate(of id: TopicPartition, lastEpoch: () -> LeaderEpoch) -> LogFate {
         guard image.topics[id.topic] == nil else {
-            // A topic that is there was not deleted, whatever was known before the metadata were replaced.
+            // The topic exists, whatever deletions were seen before the metadata was replaced.
             guard let partition = image.partition(id) else { return .unknown }
             if partition.replicas.contains(broker) { return .assigned }
             guard !mayBeOlder,
                 let former = partition.formerReplicas.first(where: { $0.broker == broker })
             else { return .unknown }
-            // What was noted of the metadata may be some seconds older than the log.
+            // The metadata checkpoint may be a few seconds older than the log.
             return lastEpoch() < former.leaderEpoch ? .deleted : .unknown
         }
         let isDeleted = deletedTopics.contains(id.topic) || image.deletedTopics.contains(id.topic)

@@ -2,8 +2,7 @@ internal import Essentials
 internal import HashTreeCollections
 
 extension MetadataDelta {
-    /// What is different between two images, for where no records tell: a snapshot took the place of
-    /// many of them.
+    /// Computes the difference between two images, for when a snapshot replaces the records between them.
     package init(from old: MetadataImage, to new: MetadataImage) {
         self.init()
         for (id, topic) in old.topics where new.topics[id] == nil { removedTopics[id] = topic.name }

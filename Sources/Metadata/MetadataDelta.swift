@@ -2,14 +2,12 @@ package import Essentials
 
 /// What changed while records were applied to an image.
 package struct MetadataDelta: Equatable, Sendable {
-    /// Created or changed; none of a removed topic.
+    /// Created or changed partitions, excluding those of removed topics.
     package var changedPartitions: Set<TopicPartition> = []
     package var createdTopics: Set<TopicID> = []
-    /// Topics that there are no more, for whatever reason; by id, with the names they had.
+    /// The names, by id, of topics that no longer exist for any reason.
     package var removedTopics: [TopicID: String] = [:]
-    /// Those that a record says were deleted.
-    ///
-    /// A topic may also be missing because the metadata were replaced by others.
+    /// The removed topics that a record deleted, as opposed to those lost when the metadata was replaced.
     package var deletedTopics: Set<TopicID> = []
     package var changedBrokers: Set<NodeID> = []
     package var changedConfigs: Set<ConfigResource> = []

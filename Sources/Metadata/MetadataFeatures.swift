@@ -1,6 +1,6 @@
 internal import Essentials
 
-/// The features whose levels a cluster agrees on, and what this release knows of each (KIP-584).
+/// The cluster's versioned features, and the levels that this release supports (KIP-584).
 package enum MetadataFeatures {
     /// The feature that versions the metadata records themselves.
     package static let metadataVersion = "metadata.version"
@@ -16,16 +16,15 @@ package enum MetadataFeatures {
 
     /// From this level on the image remembers deleted topics; a replay of older records must not add any.
     static let deletedTopics: Int32 = 4
-    /// From this level on changes of access compare principals by their bytes, and the metadata hold a salt key.
+    /// From this level on access changes compare principals bytewise, and the metadata holds a salt key.
     package static let bytewisePrincipals: Int32 = 7
     /// From this level on the unfinished records of share groups are stored in pages.
     package static let shareGroupPages: Int32 = 7
-    /// From this level on partitions say whether an operator has chosen their replicas.
+    /// From this level on partitions record whether an operator has chosen their replicas.
     package static let pinnedPartitions: Int32 = 7
     /// From this level on topics, groups and transactional ids are stored with the principal that they count against.
     package static let owners: Int32 = 7
 
-    /// Every feature there is.
     package static let names = [metadataVersion]
 
     /// The levels of `name` that this release supports; `nil` for a feature that it doesn't know.
@@ -35,7 +34,7 @@ package enum MetadataFeatures {
 }
 
 extension ClosedRange<Int32> {
-    /// As a person would say it.
+    /// The range for messages, such as "levels 6 to 7".
     package var text: String {
         lowerBound == upperBound ? "level \(lowerBound)" : "levels \(lowerBound) to \(upperBound)"
     }

@@ -3,7 +3,10 @@ package import Essentials
 internal import HashTreeCollections
 
 extension MetadataImage {
-    /// Applies the record at `offset`: the one way an image changes, on controllers and brokers.
+    /// Applies the record at `offset`.
+    ///
+    /// R22: equal prefixes give equal images. Every node runs this code, which depends only on the image and the
+    /// record.
     package mutating func apply(
         _ record: MetadataRecord, at offset: Offset
     ) throws(MetadataError) {
@@ -12,19 +15,19 @@ extension MetadataImage {
         try change(record, notes: &notes)
     }
 
-    /// Applies the record at `offset` and notes in `delta` what it changed.
+    /// Applies the record at `offset`, and adds its effects to `delta`.
     package mutating func apply(
         _ record: MetadataRecord, at offset: Offset, delta: inout MetadataDelta
     ) throws(MetadataError) {
         try advance(past: offset)
         var notes: MetadataDelta? = delta
-        // One owner only, or noting one thing would copy all the others.
+        // Keeps a single owner, or each insertion would copy the delta's sets.
         delta = MetadataDelta()
         defer { delta = notes ?? MetadataDelta() }
         try change(record, notes: &notes)
     }
 
-    /// Applies a record wherever the log ends; what it changed is noted if anybody cares.
+    /// Applies a record without checking its offset, and adds its effects to `changes` unless that is `nil`.
     mutating func change(
         _ record: MetadataRecord, notes: inout MetadataDelta?
     ) throws(MetadataError) {
@@ -133,8 +136,9 @@ extension MetadataImage {
         new.isPinned = change.isPinned ?? old.isPinned
         new.addingReplicas = change.addingReplicas ?? old.addingReplicas
         guard old.partitionEpoch.rawValue < .max, old.leaderEpoch.rawValue < .max else {
-            throw .invalidPartition(change.id, "an epoch has reached its end")
+            throw .invalidPartition(change.id, "an epoch has reached its maximum")
         }
+        // C7: each change raises the partition epoch by one, and each leader change raises the leader epoch.
         new.partitionEpoch = old.partitionEpoch.next
         let leaderEpoch = change.leaderEpoch ?? old.leaderEpoch.next
         switch change.leader {
@@ -148,7 +152,7 @@ extension MetadataImage {
             new.leaderEpoch = leaderEpoch
         }
         guard change.leader == nil || new.leaderEpoch > old.leaderEpoch else {
-            throw .invalidPartition(change.id, "its leader epoch does not rise")
+            throw .invalidPartition(change.id, "its leader epoch does not increase")
         }
         new.noteFormerReplicas(of: old, isLeaderComplete: change.electionReason != .unclean)
         if let rule = new.brokenRule { throw .invalidPartition(change.id, rule) }

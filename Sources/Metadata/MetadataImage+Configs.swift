@@ -2,11 +2,10 @@ package import Configuration
 package import Essentials
 internal import HashTreeCollections
 
-/// The settings that hold for a topic, a broker or the cluster, each under its name in `Settings`:
-/// `image.settings(of: .topic("t")).segmentBytes`.
+/// The effective settings of a topic, a broker or the cluster: `image.settings(of: .topic("t")).segmentBytes`.
 ///
-/// What is set for the resource itself comes first, then what is set for the cluster, then what a node's own
-/// configuration says. Every use reads text, so whoever needs a value for every request keeps it.
+/// The resource's own config takes precedence over the cluster's, and that over the node's configuration. Each access
+/// parses a string, so hot paths should cache the value.
 @dynamicMemberLookup
 package struct EffectiveSettings: Equatable, Sendable {
     private let own: TreeDictionary<String, String>
@@ -32,7 +31,7 @@ package struct EffectiveSettings: Equatable, Sendable {
 }
 
 extension MetadataImage {
-    /// - Parameter node: the configuration of the node that asks.
+    /// - Parameter node: the configuration of the calling node.
     package func settings(
         of resource: ConfigResource, node: NodeConfiguration = .defaults
     ) -> EffectiveSettings {
@@ -40,7 +39,7 @@ extension MetadataImage {
             own: configs[resource], cluster: configs[.clusterDefault], node: node)
     }
 
-    /// What is set for a resource, or for the cluster; `nil` where the configuration of a node decides.
+    /// Returns the value set for the resource or the cluster; `nil` if the node's configuration applies.
     package func value<Value>(
         of setting: Setting<Value>, for resource: ConfigResource
     ) -> Value? {
@@ -48,15 +47,14 @@ extension MetadataImage {
             .flatMap(setting.read)
     }
 
-    /// Whether a broker is to get no new replicas.
+    /// Whether a broker is excluded from new replica assignments.
     package func isCordoned(_ broker: NodeID) -> Bool {
         (value(of: Settings.all.cordonedLogDirectories, for: .broker(broker)) ?? []).contains("*")
     }
 
-    /// How many in-sync replicas an `acks=all` write needs, for a partition with `replicas` of
-    /// them: never more than there are.
+    /// Returns how many in-sync replicas an `acks=all` write needs, at most `replicas`.
     ///
-    /// Without a config 2 where there are 3, else 1.
+    /// The default is 2 for three or more replicas, otherwise 1.
     package func minInSyncReplicas(topic: String, replicas: Int) -> Int {
         let configured = value(of: Settings.all.minInSyncReplicas, for: .topic(topic)) ?? nil
         return min(configured ?? Self.minInSyncReplicas(forReplicas: replicas), replicas)

@@ -4,10 +4,9 @@ package import HashTreeCollections
 
 /// The cluster's metadata after a prefix of the metadata log.
 ///
-/// A value on persistent hash tries: a copy costs nothing, and a changed copy shares what did not
-/// change. Equal prefixes give equal images on every node.
+/// It is a value built on persistent hash tries, so copies are cheap and share what has not changed.
 package struct MetadataImage: Equatable, Sendable {
-    /// End, exclusive, of what has been applied.
+    /// The end offset, exclusive, of the applied records.
     package private(set) var nextOffset: Offset = 0
     /// Leader epoch of the last batch applied.
     package private(set) var lastEpoch: LeaderEpoch = .none
@@ -15,24 +14,24 @@ package struct MetadataImage: Equatable, Sendable {
     package var topics: TreeDictionary<TopicID, TopicImage> = [:]
     package var topicIDs: TreeDictionary<String, TopicID> = [:]
     package var configs: TreeDictionary<ConfigResource, TreeDictionary<String, String>> = [:]
-    /// Finalised feature levels by name.
+    /// Finalized feature levels by name.
     package var features: TreeDictionary<String, Int32> = [:]
-    /// The first producer id that was never given to a broker.
+    /// The first producer id that has not been allocated.
     package internal(set) var nextProducerID: Int64 = 0
     /// The ids of the most recently deleted topics.
     package internal(set) var deletedTopics = DeletedTopics()
     package internal(set) var access = AccessImage()
 
-    // Derived from the above, so that a change costs what it touches and not the whole image.
+    // Indexes derived from the fields above, so that a change need not scan the whole image.
 
     /// What each broker hosts; a broker without replicas has no entry.
     package private(set) var hosted: TreeDictionary<NodeID, HostedPartitions> = [:]
-    /// Partitions that another replica leads although the preferred one is in sync.
+    /// Partitions whose preferred replica is in sync but does not lead.
     package private(set) var displaced: TreeSet<TopicPartition> = []
 
     /// Partitions without a leader, or with eligible leader replicas.
     package private(set) var unsettled: TreeSet<TopicPartition> = []
-    /// Partitions that are getting other replicas.
+    /// Partitions with a reassignment in progress.
     package private(set) var reassigned: TreeSet<TopicPartition> = []
 
     /// How many replicas the topics of each principal have.
@@ -40,7 +39,7 @@ package struct MetadataImage: Equatable, Sendable {
 
     package init() {}
 
-    /// Finalised level of the metadata records; 0 before one is set.
+    /// The finalized level of `metadata.version`; 0 before one is set.
     package var featureLevel: Int32 { features[MetadataFeatures.metadataVersion] ?? 0 }
 
     package func topic(named name: String) -> TopicImage? {
@@ -65,7 +64,7 @@ package struct MetadataImage: Equatable, Sendable {
     /// How many replicas `broker` holds.
     package func replicaCount(of broker: NodeID) -> Int { hosted[broker]?.partitions.count ?? 0 }
 
-    /// How many of the replicas on `broker` it can't use.
+    /// How many replicas on `broker` are offline.
     package func offlineCount(of broker: NodeID) -> Int { hosted[broker]?.offlineCount ?? 0 }
 
     /// Brokers that may lead and join ISRs, by id.
@@ -75,14 +74,14 @@ package struct MetadataImage: Equatable, Sendable {
 
     package func isActive(_ broker: NodeID) -> Bool { brokers[broker]?.isActive ?? false }
 
-    /// Notes the end of a batch, which control records move without giving records of their own.
+    /// Advances to the end of a batch, which may contain only control records.
     package mutating func advance(to offset: Offset, epoch: LeaderEpoch) {
-        invariant(offset >= nextOffset, "image steps back from \(nextOffset) to \(offset)")
+        invariant(offset >= nextOffset, "image moves backward from \(nextOffset) to \(offset)")
         nextOffset = offset
         lastEpoch = epoch
     }
 
-    /// Notes that the record at `offset` is being applied.
+    /// Advances past the record at `offset`, which must not have been applied yet.
     mutating func advance(past offset: Offset) throws(MetadataError) {
         guard offset >= nextOffset else { throw .outOfOrder(offset, expected: nextOffset) }
         nextOffset = offset + 1
@@ -93,7 +92,7 @@ package struct MetadataImage: Equatable, Sendable {
         ownedReplicas[owner] = count == 0 ? nil : count
     }
 
-    /// Keeps the derived collections in step with a partition that came, changed, or went.
+    /// Updates the derived indexes for a partition that was created, changed or removed.
     mutating func index(_ id: TopicPartition, from old: PartitionState?, to new: PartitionState?) {
         if old?.replicas != new?.replicas {
             for broker in old?.replicas ?? [] {
@@ -132,13 +131,11 @@ package struct MetadataImage: Equatable, Sendable {
     }
 }
 
-/// One broker's replicas, counted.
+/// The partitions that one broker hosts.
 package struct HostedPartitions: Equatable, Sendable {
     var partitions: TreeSet<TopicPartition> = []
-    /// How many of them it leads.
     var leaderCount = 0
-    /// How many of them name it first.
+    /// How many of them have the broker as their preferred leader.
     package var preferredCount = 0
-    /// How many of them can't be used.
     var offlineCount = 0
 }

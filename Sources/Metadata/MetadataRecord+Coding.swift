@@ -18,7 +18,7 @@ extension MetadataRecord {
         }
     }
 
-    /// Reads what `encoded()` gave, from a disk or a network.
+    /// Decodes the output of `encoded()`, treating it as untrusted.
     package init(decoding bytes: [UInt8]) throws(MetadataError) {
         let wire: WireMetadataRecord
         do {
@@ -187,7 +187,7 @@ extension BrokerRegistration {
             lostDirectories: try MetadataRecord.ids(
                 wire.lostLogDirectoryIds, in: record, field: "lost_log_directory_ids"),
             fenced: wire.fenced, inControlledShutdown: wire.inControlledShutdown,
-            // No release supports level 0 only: it is what an absent field reads as.
+            // No release supports only level 0, so 0 means that the field is absent.
             featureLevels: wire.maxFeatureLevel == 0
                 ? nil : wire.minFeatureLevel...wire.maxFeatureLevel)
     }
@@ -245,7 +245,7 @@ extension PartitionChange {
         wire.topicID = Data(id.topic.bytes)
         wire.partition = id.partition
         if let replicas { wire.replicas.brokers = replicas.map(\.rawValue) }
-        // The list is set explicitly: an empty one says "nobody", an absent one "as before".
+        // Set explicitly, because an empty list differs from an absent one, which means no change.
         if let isr {
             wire.isr = WireMetadataRecord.BrokerList()
             wire.isr.brokers = isr.map(\.rawValue)
@@ -300,7 +300,7 @@ extension PartitionChange {
                 ? wire.targetReplicas.brokers.map { NodeID($0) } : nil,
             addingReplicas: wire.hasAddingReplicas
                 ? wire.addingReplicas.brokers.map { NodeID($0) } : nil,
-            // One of a later release is as good as none.
+            // A reason from a later release decodes as `nil`.
             electionReason: ElectionReason(
                 rawValue: Int32(clamping: wire.electionReason.rawValue)))
         unprovenReplica = wire.hasUnprovenReplica ? NodeID(wire.unprovenReplica) : nil

@@ -3,9 +3,9 @@ internal import Configuration
 internal import Essentials
 
 extension MetadataRecord {
-    /// At most this many bytes of a record batch, for a bound on its size that needs no encoding.
+    /// An upper bound on the record's size in a batch, mostly computed without encoding it.
     package var maxEncodedBytes: Int {
-        // A record's own fields in a batch, and the message and its kind around what counts.
+        // The record's overhead in a batch, and the protobuf envelope.
         let frame = 24
         switch self {
         case .featureLevel(let name, _):
@@ -49,7 +49,7 @@ extension MetadataRecord {
         }
     }
 
-    /// A field with this number.
+    /// The encoded size of a field with this value.
     private func size(_ number: Int32) -> Int {
         switch number {
         case 0..<1 << 7: 2

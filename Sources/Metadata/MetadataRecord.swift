@@ -7,18 +7,18 @@ package enum MetadataRecord: Equatable, Sendable {
     case registerBroker(BrokerRegistration)
     case unregisterBroker(NodeID, epoch: BrokerEpoch)
     case brokerChange(BrokerChange)
-    /// `request` is the id of the request that created it, if it had one and the level knows it.
-    /// `owner` is the principal that its partitions count against.
+    /// `request` is the id of the creating request, if it had one and the metadata level stores it. `owner` is the
+    /// principal that the partitions count against.
     case topic(id: TopicID, name: String, request: UniqueID? = nil, owner: Principal = .anonymous)
-    /// Takes the topic's partitions and configs with it.
+    /// Also removes the topic's partitions and configs.
     case removeTopic(TopicID)
     case partition(TopicPartition, PartitionState)
     case partitionChange(PartitionChange)
     case config(ConfigChange)
     case noOp
-    /// A broker got the block of producer ids that ends at `next`.
+    /// Allocates the block of producer ids that ends at `next`.
     case producerIDs(broker: NodeID, epoch: BrokerEpoch, next: Int64)
-    /// Topics that were deleted, in this order, after `first` others; in snapshots only.
+    /// Deleted topics in order of deletion, numbered from `first`; in snapshots only.
     case deletedTopics(first: Int64, ids: [TopicID])
     case access(AccessChange)
 }
@@ -44,7 +44,7 @@ package struct BrokerChange: Equatable, Sendable {
 ///
 /// The partition epoch rises by one.
 package struct PartitionChange: Equatable, Sendable {
-    /// A leader that is named starts a new leader epoch, even if it led before.
+    /// Setting a leader starts a new leader epoch, even if the leader is unchanged.
     package enum NewLeader: Equatable, Sendable {
         case none
         case broker(NodeID)
@@ -54,19 +54,19 @@ package struct PartitionChange: Equatable, Sendable {
     package var replicas: [NodeID]?
     package var isr: [NodeID]?
     package var eligibleLeaderReplicas: [NodeID]?
-    /// One more of `PartitionState.unprovenReplicas`; it is one until it leaves the ELR.
+    /// Added to `PartitionState.unprovenReplicas`, where it stays until it leaves the ELR.
     package var unprovenReplica: NodeID?
     package var leader: NewLeader?
     package var offlineReplicas: [NodeID]?
-    /// The epoch that a leader which is named, or that there is none, begins; `nil` for the next.
+    /// The epoch that starts when `leader` is set; `nil` for the next one.
     package var leaderEpoch: LeaderEpoch?
-    /// Empty for the end of a reassignment.
+    /// Empty to end a reassignment.
     package var targetReplicas: [NodeID]?
     package var addingReplicas: [NodeID]?
-    /// With `targetReplicas`: the controller has begun the reassignment by itself, to even out the load.
+    /// With `targetReplicas`: whether the load balancer started the reassignment.
     package var isBalancing = false
     package var isPinned: Bool?
-    /// Why `leader` is named.
+    /// Why `leader` is set.
     package var electionReason: ElectionReason?
 
     package init(
@@ -93,7 +93,7 @@ package struct PartitionChange: Equatable, Sendable {
 package enum ConfigResource: Hashable, Sendable {
     case topic(String)
     case broker(NodeID)
-    /// The default of all brokers, and of all topics that say nothing themselves.
+    /// The defaults for all brokers and topics.
     case clusterDefault
 }
 

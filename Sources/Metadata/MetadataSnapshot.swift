@@ -3,21 +3,20 @@ package import Essentials
 internal import HashTreeCollections
 
 extension MetadataImage {
-    /// The image as records that make it again, in an order that loads.
+    /// Returns the records that rebuild this image, generated lazily, one topic at a time.
     ///
-    /// Equal images give equal records in equal order: feature levels, the next producer id, topics that
-    /// were deleted, brokers with all their state, topics by name, each with its partitions, configs, and access.
-    /// Records are made as they are asked for, one topic at a time.
+    /// Equal images give the same records in the same order: feature levels, the next producer id, deleted topics,
+    /// brokers, topics by name with their partitions, configs, and access.
     package func snapshotRecords() -> some Sequence<MetadataRecord> {
         SnapshotPart.parts(of: self).lazy.flatMap { $0.records(in: self) }
     }
 
-    /// Builds the image that a snapshot's records stand for.
+    /// Builds an image from a snapshot's records.
     ///
     /// - Parameters:
-    ///   - endOffset: end, exclusive, of the part of the log that the snapshot replaces.
-    ///   - epoch: leader epoch of the last record before `endOffset`.
-    /// - Throws: the first record's error that makes no sense after those before it.
+    ///   - endOffset: the end, exclusive, of the log prefix that the snapshot replaces.
+    ///   - epoch: the leader epoch of the last record before `endOffset`.
+    /// - Throws: the error of the first record that does not apply.
     package init(
         snapshot records: some Sequence<MetadataRecord>, endOffset: Offset, epoch: LeaderEpoch
     ) throws(MetadataError) {
@@ -27,14 +26,14 @@ extension MetadataImage {
     }
 }
 
-/// Makes an image from the records of a snapshot, which have no offsets of the log.
+/// Builds an image from the records of a snapshot, which have no log offsets.
 package struct MetadataImageBuilder {
     private var image = MetadataImage()
 
     package init() {}
 
     package mutating func add(_ record: MetadataRecord) throws(MetadataError) {
-        // What changed against nothing is everything: of no use to anybody.
+        // A delta against an empty image would be useless.
         var notes: MetadataDelta?
         try image.change(record, notes: &notes)
     }
@@ -46,11 +45,11 @@ package struct MetadataImageBuilder {
     }
 }
 
-/// What becomes a few records of a snapshot at a time.
+/// A section of a snapshot whose records are generated together.
 private enum SnapshotPart {
     case feature(String)
     case producerIDs
-    /// So many of them, from the one with this number on.
+    /// The deletions with these sequence numbers.
     case deletedTopics(Range<Int64>)
     case broker(NodeID)
     case topic(TopicID)
@@ -74,7 +73,7 @@ private enum SnapshotPart {
         case .access:
             return image.access.changes.map { .access($0) }
         case .producerIDs:
-            // Whose block it was is of no matter any more.
+            // The owner of the last block no longer matters.
             return [.producerIDs(broker: -1, epoch: .none, next: image.nextProducerID)]
         case .deletedTopics(let range):
             return [.deletedTopics(first: range.lowerBound, ids: image.deletedTopics[range])]

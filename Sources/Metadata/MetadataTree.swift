@@ -1,23 +1,23 @@
 internal import Essentials
 internal import HashTreeCollections
 
-/// What is found at one path of the metadata.
+/// The content at one path of the metadata tree.
 package enum MetadataNode: Equatable, Sendable {
-    /// The names below it, sorted; numbers by their value.
+    /// The names of its children, sorted; numbers sort numerically.
     case directory([String])
     /// JSON on one line.
     case value(String)
 }
 
-/// A path that leads nowhere.
+/// A path that does not exist.
 package struct MetadataPathError: Error, Equatable, Sendable {
     package var path: String
-    /// The longest beginning of `path` that exists.
+    /// The longest prefix of `path` that exists.
     package var parent: String
-    /// What is there; `nil` when it is a value.
+    /// The children of `parent`; `nil` if it is a value.
     package var entries: [String]?
 
-    /// The refusal in words, with what there is instead.
+    /// The error message, which lists the existing entries.
     package var message: String {
         let found: String
         if let entries {
@@ -31,13 +31,13 @@ package struct MetadataPathError: Error, Equatable, Sendable {
     }
 }
 
-/// An image as a tree to look around in, like a file system.
+/// An image as a browsable tree, like a file system.
 ///
 /// ```
 /// /brokers/ID                    the registration
 /// /configs/brokers/ID/KEY        and /configs/cluster/KEY, /configs/topics/NAME/KEY
-/// /features/NAME                 the finalised level
-/// /producerIds/next              the first producer id that nobody has
+/// /features/NAME                 the finalized level
+/// /producerIds/next              the first unallocated producer id
 /// /topicIds/ID                   the name
 /// /topics/NAME/id
 /// /topics/NAME/partitions/N      replicas, ISR, ELR, leader, epochs
@@ -49,9 +49,9 @@ package struct MetadataTree: Sendable {
         self.image = image
     }
 
-    /// What is at an absolute path; the root if it is empty.
+    /// Returns the node at an absolute path, or the root for an empty one.
     ///
-    /// Blanks between slashes don't count: `/topics/` is `/topics`.
+    /// Empty components are ignored: `/topics/` is `/topics`.
     package func node(at path: String) throws(MetadataPathError) -> MetadataNode {
         var node = Node.root
         var parent = ""

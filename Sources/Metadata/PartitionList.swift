@@ -1,7 +1,6 @@
-/// The partitions of one topic by number, kept in short pieces.
+/// The partitions of one topic by number, stored in small chunks.
 ///
-/// Images share what did not change. A change to one partition of a shared image copies its piece,
-/// and not the whole topic.
+/// Changing one partition of a shared image copies only its chunk, not the whole list.
 package struct PartitionList: Equatable, Sendable {
     private static let pieceSize = 32
 

@@ -1,14 +1,14 @@
 package import Essentials
 
-/// One topic: its id for life, its name, and its partitions by number.
+/// A topic's id, name and partitions.
 package struct TopicImage: Equatable, Sendable {
     package var id: TopicID
     package var name: String
-    /// The request that created it, if it said which it was.
+    /// The id of the request that created the topic, if it had one.
     package var request: UniqueID?
-    /// Who created it; `User:ANONYMOUS` below `MetadataFeatures.owners`.
+    /// The principal that created it; `User:ANONYMOUS` below `MetadataFeatures.owners`.
     package internal(set) var owner = Principal.anonymous
-    /// Index is the partition's number.
+    /// Indexed by partition number.
     package var partitions: PartitionList
 
     package init(
@@ -21,7 +21,7 @@ package struct TopicImage: Equatable, Sendable {
     }
 }
 
-/// What the metadata log says about one partition.
+/// The state of one partition in the metadata log.
 package struct PartitionState: Equatable, Sendable {
     /// The brokers that hold it, the preferred leader first.
     package var replicas: [NodeID]
@@ -30,27 +30,24 @@ package struct PartitionState: Equatable, Sendable {
     /// Replicas outside the ISR that hold all that is committed (KIP-966); empty while the ISR has
     /// `min.insync.replicas` members.
     package var eligibleLeaderReplicas: [NodeID]
-    /// Those of `eligibleLeaderReplicas` whose brokers have started without proof of a clean stop.
+    /// The ELR members whose brokers have restarted without a clean shutdown.
     ///
-    /// The disk of such a broker may be in an earlier state, of which nothing on it tells: a virtual machine that was
-    /// restored from a snapshot looks like one that has crashed.
+    /// Their disks may have been rolled back undetectably: a virtual machine that was restored from a snapshot looks
+    /// like one that has crashed.
     package var unprovenReplicas: [NodeID] = []
-    /// Replicas that their brokers can't use, in the order of `replicas`.
-    ///
-    /// They neither lead nor are in the ISR, whatever their brokers do.
+    /// Replicas whose logs are unusable, in the order of `replicas`; they neither lead nor are in the ISR.
     package var offlineReplicas: [NodeID]
-    /// While the partition is reassigned, the replicas that it is to have in the end, the preferred leader first;
-    /// else empty (KIP-455).
+    /// The target of the reassignment in progress, preferred leader first; otherwise empty (KIP-455).
     package var targetReplicas: [NodeID] = []
-    /// Those of `replicas` that were added for that, at the end of the list.
+    /// The replicas that the reassignment has added, at the end of `replicas`.
     package var addingReplicas: [NodeID] = []
-    /// Whether the controller has begun that by itself, to even out the load, and no operator has.
+    /// Whether the controller, not an operator, started the reassignment.
     package var isBalancing = false
-    /// Whether an operator has chosen the replicas, so that the controller does not change them by itself (C18).
+    /// Whether an operator has chosen the replicas, so that the controller does not move them (C18).
     ///
     /// False below `MetadataFeatures.pinnedPartitions`.
     package var isPinned = false
-    /// Brokers that had a replica, which was taken from them.
+    /// Brokers whose replicas were removed by reassignments.
     package internal(set) var formerReplicas: [FormerReplica] = []
     package var leader: NodeID?
     package var leaderEpoch: LeaderEpoch
@@ -70,8 +67,7 @@ package struct PartitionState: Equatable, Sendable {
         self.partitionEpoch = partitionEpoch
     }
 
-    /// The same state with its lists in one place of memory where they are equal, as they mostly
-    /// are: there are very many partitions.
+    /// The same state with `isr` sharing the storage of `replicas` if they are equal, which saves memory.
     var compacted: PartitionState {
         var state = self
         if isr == replicas { state.isr = replicas }
@@ -81,20 +77,21 @@ package struct PartitionState: Equatable, Sendable {
     /// The replica that should lead when it can.
     package var preferredLeader: NodeID? { replicas.first }
 
-    /// The replicas that are not on their way in: those by which `min.insync.replicas` goes, so that to add
-    /// some keeps nobody from writing.
+    /// The replicas without those being added.
+    ///
+    /// `min.insync.replicas` is based on these, so that adding replicas never blocks writes.
     package var settledReplicas: [NodeID] {
         addingReplicas.isEmpty ? replicas : replicas.filter { !addingReplicas.contains($0) }
     }
 
     package var isBeingReassigned: Bool { !targetReplicas.isEmpty }
 
-    /// The replicas that it is to have once nothing moves any more.
+    /// The replicas after any reassignment in progress completes.
     package var finalReplicas: [NodeID] { isBeingReassigned ? targetReplicas : replicas }
 
-    /// Whether another replica leads although the preferred one is in sync.
+    /// Whether the preferred replica is in sync but does not lead.
     ///
-    /// Where a reassignment is under way leaders move once, at its end.
+    /// False during a reassignment, which moves the leader once, at its end.
     var isDisplaced: Bool {
         guard !isBeingReassigned, let preferredLeader, leader != preferredLeader else {
             return false
@@ -102,7 +99,7 @@ package struct PartitionState: Equatable, Sendable {
         return isr.contains(preferredLeader)
     }
 
-    /// Whether nobody else may hold all that is committed.
+    /// Whether the broker is the only member of the ISR and the ELR.
     package func isOnlyCandidate(_ broker: NodeID) -> Bool {
         isr.count + eligibleLeaderReplicas.count == 1
             && (isr.first ?? eligibleLeaderReplicas.first) == broker
@@ -111,15 +108,17 @@ package struct PartitionState: Equatable, Sendable {
     /// Whether it has no leader, or eligible leader replicas.
     package var isUnsettled: Bool { leader == nil || !eligibleLeaderReplicas.isEmpty }
 
-    /// The rule this state breaks, if any; all of them hold for every committed state.
+    /// The invariant that this state violates, if any; no committed state does (C8: ISR and ELR are disjoint replicas).
     package var brokenRule: String? {
         // The lists are short: comparing beats hashing.
         if replicas.isEmpty { return "there is no replica" }
         if Self.repeats(replicas) { return "a replica is listed twice" }
         if Self.repeats(isr) { return "an ISR member is listed twice" }
-        if !isr.allSatisfy(replicas.contains) { return "the ISR holds a broker that is no replica" }
+        if !isr.allSatisfy(replicas.contains) {
+            return "the ISR holds a broker that is not a replica"
+        }
         if !eligibleLeaderReplicas.allSatisfy(replicas.contains) {
-            return "the ELR holds a broker that is no replica"
+            return "the ELR holds a broker that is not a replica"
         }
         if isr.contains(where: eligibleLeaderReplicas.contains) {
             return "a broker is in the ISR and in the ELR"
@@ -133,16 +132,16 @@ package struct PartitionState: Equatable, Sendable {
 
     private var brokenRuleOfReassignments: String? {
         if targetReplicas.isEmpty {
-            if isBalancing { return "load is evened out without a reassignment" }
+            if isBalancing { return "the partition is marked as balancing without a reassignment" }
             return addingReplicas.isEmpty ? nil : "replicas are added without a reassignment"
         }
         if Self.repeats(targetReplicas) { return "a replica is listed twice as a target" }
-        if !targetReplicas.allSatisfy(replicas.contains) { return "a target is no replica" }
+        if !targetReplicas.allSatisfy(replicas.contains) { return "a target is not a replica" }
         if Self.repeats(addingReplicas) { return "an added replica is listed twice" }
         if !addingReplicas.allSatisfy(targetReplicas.contains) {
-            return "a replica is added that is no target"
+            return "an added replica is not a target"
         }
-        // They are replicas, each of them once.
+        // The added replicas are distinct members of `replicas`, so comparing counts suffices.
         return addingReplicas.count < replicas.count ? nil : "all replicas are being added"
     }
 
@@ -150,7 +149,7 @@ package struct PartitionState: Equatable, Sendable {
         if offlineReplicas.isEmpty { return nil }
         if Self.repeats(offlineReplicas) { return "an offline replica is listed twice" }
         if !offlineReplicas.allSatisfy(replicas.contains) {
-            return "a broker that is no replica is listed as an offline one"
+            return "an offline broker is not a replica"
         }
         if isr.contains(where: offlineReplicas.contains) {
             return "the ISR holds an offline replica"
@@ -163,13 +162,12 @@ package struct PartitionState: Equatable, Sendable {
     }
 }
 
-/// A broker that had a replica of a partition until a reassignment took it away.
+/// A broker whose replica of a partition was removed by a reassignment.
 ///
-/// This is what tells a log that may be deleted from one that metadata know nothing of, because they were lost or
-/// are older than the log.
+/// This distinguishes a log that may be deleted from one that lost or outdated metadata does not know.
 package struct FormerReplica: Equatable, Sendable {
     package var broker: NodeID
-    /// The one that began when the replica was taken away: its log knows of none so late.
+    /// The leader epoch that started with the removal; all epochs in the broker's log are earlier.
     package var leaderEpoch: LeaderEpoch
 
     package init(broker: NodeID, leaderEpoch: LeaderEpoch) {
@@ -179,12 +177,12 @@ package struct FormerReplica: Equatable, Sendable {
 }
 
 extension PartitionState {
-    /// How many former replicas are remembered; the log of one that is forgotten is set aside.
+    /// How many former replicas are remembered; the log of a forgotten one is quarantined.
     private static let maxFormerReplicas = 100
 
-    /// Notes which replicas were taken away since `old`.
+    /// Records the replicas that were removed since `old`.
     ///
-    /// - Parameter isLeaderComplete: if the new leader may lack records, the logs of those that go are not given up.
+    /// - Parameter isLeaderComplete: `false` if the new leader may lack records; the removed logs are then kept.
     mutating func noteFormerReplicas(of old: PartitionState, isLeaderComplete: Bool) {
         let gone = old.replicas.filter { !replicas.contains($0) }
         guard !gone.isEmpty || !formerReplicas.isEmpty else { return }

@@ -7,7 +7,7 @@ extension TreeSet where Element: Comparable {
         var chosen: [Element] = []
         for element in self {
             chosen.append(element)
-            // Now and then, so that each element costs little, and none of many is kept for long.
+            // Trimming in batches bounds both the memory and the amortized cost per element.
             if chosen.count >= 2 * count + 64 {
                 chosen.sort()
                 chosen.removeLast(chosen.count - count)

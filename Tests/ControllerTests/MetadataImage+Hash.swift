@@ -6,14 +6,13 @@ import HashTreeCollections
 @testable import Metadata
 
 extension MetadataImage {
-    /// A hash of what the image says, the same in every process; where the log ends is no part of it.
+    /// A hash of the image's content, excluding its offset, that is the same in every process.
     ///
     /// Images with equal content have equal hashes, so a test can pin the content of a fixture by one number.
     var contentHash: UInt64 {
         var sum = ContentHasher()
         sum.combine(UInt64(bitPattern: nextProducerID))
-        // Sums over the hashes of single things: the order in which a trie gives them is nobody's
-        // business.
+        // Element hashes are summed, because a trie's iteration order is unspecified.
         sum.combine(
             features.reduce(into: UInt64(0)) { sum, feature in
                 sum &+= ContentHasher.hash { hasher in
@@ -34,7 +33,7 @@ extension MetadataImage {
             }
         }
         sum.combine(configSum)
-        // Left out while there are none, as releases do that know nothing of them.
+        // Omitted when empty, to match releases that lack this field.
         if !deletedTopics.isEmpty { sum.combine(deletedTopics.contentHash) }
         for change in access.changes { sum.combine(change.description) }
         return sum.value
@@ -88,7 +87,7 @@ extension TopicImage {
                 }
                 for broker in state.offlineReplicas { hasher.combine(broker.rawValue) }
                 for broker in state.unprovenReplicas { hasher.combine(~broker.rawValue) }
-                // Left out where there is none, as releases do that know nothing of it.
+                // Omitted without a reassignment, to match releases that lack these fields.
                 if state.isBeingReassigned {
                     hasher.combine(UInt64(state.targetReplicas.count))
                     for broker in state.targetReplicas + state.addingReplicas {

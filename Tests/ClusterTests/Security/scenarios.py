@@ -227,7 +227,7 @@ def rules_decide_and_denials_explain(binary):
         cluster.run("acl add --role shop --allow read,write --topic shop- --group shop- --prefix")
         cluster.run("user alter bob --add-role shop")
         cluster.run("acl add --user * --deny write --topic shop-cards")
-        assert "a rule denies it" in cluster.run("acl explain --user bob --operation write --topic shop-cards", code=1)
+        assert "an ACL denies it" in cluster.run("acl explain --user bob --operation write --topic shop-cards", code=1)
         assert send(cluster.kafka("bob"), "shop-orders") == []
         assert send(cluster.kafka("bob"), "shop-cards") == ["TOPIC_AUTHORIZATION_FAILED"]
         client = admin.AdminClient(cluster.kafka("bob"))
