@@ -29,7 +29,7 @@ import Testing
             try MetadataImage(snapshot: records, endOffset: 1, epoch: 1).access.changes == changes)
     }
 
-    /// Gives a user an ACL, a password, a role and a quota, or takes them away.
+    /// Adds or removes a user's ACL, password, role and quota.
     private func everything(of user: String, exists: Bool = true) -> [AccessChange] {
         let credential = ScramCredential(
             salt: [1], iterations: 4096, storedKey: Self.key, serverKey: Self.key)

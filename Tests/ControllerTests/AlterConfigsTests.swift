@@ -24,7 +24,7 @@ import Testing
         cluster.commit(result)
     }
 
-    /// The message with which it is refused as INVALID_CONFIG.
+    /// Returns the message of the INVALID_CONFIG error.
     private func refused(
         _ resource: ConfigResource, _ name: String, _ operation: ConfigAlteration.Operation
     ) -> String {
@@ -69,9 +69,9 @@ import Testing
         #expect(try entry(.topic("t"), "cleanup.policy").value == "compact")
         #expect(
             refused(.topic("t"), "cleanup.policy", .subtract("compact"))
-                .contains("nothing would be left"))
+                .contains("would be empty"))
         #expect(refused(.topic("t"), "cleanup.policy", .append("burn")).contains("not 'burn'"))
-        #expect(refused(.topic("t"), "retention.ms", .append("5")).contains("is no list"))
+        #expect(refused(.topic("t"), "retention.ms", .append("5")).contains("is not a list"))
     }
 
     @Test mutating func oneBadChangeSpoilsAll() throws {
@@ -195,7 +195,7 @@ import Testing
     }
 
     @Test func everyDefaultIsAValue() {
-        // Those that depend on other things say how.
+        // A default that depends on other settings describes the dependency.
         let derived = ["min.insync.replicas", "default.replication.factor"]
         for definition in ConfigDefinition.all where !derived.contains(definition.name) {
             #expect(definition.problem(with: definition.defaultValue) == nil, "\(definition.name)")

@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test func racksAreNeverCrowded() {
-        // Broker 4 is in the rack of broker 1, and so only takes over from that one.
+        // Broker 4 shares broker 1's rack, so it takes replicas only from broker 1.
         let partitions = topic("t", Array(repeating: [1, 2, 3], count: 4))
         let moves = Balancer(brokers: brokers(4, racks: 3), partitions: partitions).plan(.none)
             .moves
@@ -205,13 +205,13 @@ import Testing
         all[0].disks = disk(100, free: 5)
         all[1].disks = disk(100, free: 60)
         all[2].disks = disk(100, free: 60)
-        // Others fill the disk of broker 1: its share of the logs is no larger than that of the others.
+        // Other data fills broker 1's disk: its share of the logs is no larger than the others'.
         let partitions = topic(
             "t", (0..<30).map { [[1, 2, 3][$0 % 3]] }, load: PartitionLoad(size: 1 << 30))
         let plan = Balancer(brokers: all, partitions: partitions).plan()
         #expect(plan.reason == .fullDisk(1))
         #expect(plan.moves.count == 8 && plan.moves.allSatisfy { $0.from == [1] })
-        // 15 GB are asked for, and 10 are there.
+        // 15 GB should move, but the broker has only 10.
         all[0].disks = disk(100, free: 15)
         let after = Balancer(brokers: all, partitions: partitions.applying(plan.moves)).plan()
         #expect(after.moves.allSatisfy { !$0.added.contains(1) })
@@ -241,7 +241,7 @@ import Testing
         }
         #expect(waves < 60, "seed \(seed)")
         #expect(cluster.plan().moves.isEmpty)
-        // What was copied once is not copied again.
+        // No replica is copied twice.
         let copies = cluster.copies
         let needed = zip(before, cluster.partitions).reduce(0) { sum, pair in
             sum + pair.1.replicas.count { !pair.0.replicas.contains($0) }
@@ -273,8 +273,8 @@ import Testing
             }
             cluster.apply(moves)
         }
-        // Once in a while the load shows a step that is better than leaving things as they are.
-        #expect(returned == 0, "seed \(seed): \(returned) replicas came back")
+        // Occasionally the fluctuation makes a move worthwhile.
+        #expect(returned == 0, "seed \(seed): \(returned) replicas moved back")
         #expect(cluster.copies - settled <= 10, "seed \(seed): \(cluster.copies - settled) copies")
     }
 
@@ -287,11 +287,11 @@ import Testing
     }
 }
 
-/// Brokers, racks and topics as they may come to be in years.
+/// Random brokers, racks and topics, as in a cluster that has grown over years.
 private struct RandomCluster {
     var brokers: [ReassignmentPlanner.Broker] = []
     var partitions: [ReassignmentPlanner.Partition] = []
-    /// Replicas that brokers had to copy so far.
+    /// The number of replicas copied so far.
     private(set) var copies = 0
 
     init(_ random: inout SeededGenerator) {
@@ -309,7 +309,7 @@ private struct RandomCluster {
                             total: total, free: total / 100 * .random(in: 3...95, using: &random))
                     ]))
         }
-        // The last ones came later.
+        // The last brokers joined later.
         let old = max(1, count - Int.random(in: 0...2, using: &random))
         for topic in 0..<Int.random(in: 1...8, using: &random) {
             let factor = min(old, Int.random(in: 1...3, using: &random))
@@ -372,7 +372,7 @@ private struct RandomCluster {
 }
 
 extension PartitionLoad {
-    /// Up to a tenth more or less, but for the size.
+    /// Varies the traffic, but not the size, by up to 10 %.
     fileprivate func varied(_ random: inout SeededGenerator) -> PartitionLoad {
         let factor = Double.random(in: 0.9...1.1, using: &random)
         func varied(_ value: Int64) -> Int64 { Int64(Double(value) * factor) }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Controller
 
-/// Decisions that take several batches; here a batch holds but a few records.
+/// Changes that span several batches, with a batch size of only a few records.
 @Suite struct BigDecisionTests {
     private static let partitions = 30
 
@@ -65,7 +65,7 @@ import Testing
         for kept in 0...batches.count {
             var cut = cluster
             try cut.commitAndFailOver(Array(batches.prefix(kept)))
-            // Broker 1 is alive after all, or never comes back.
+            // Broker 1 either turns out to be alive or never returns.
             var dead = cut
             if cut.isFenced(id) == false, cut.image.isActive(id) { try cut.heartbeat(id) }
             if kept < batches.count { #expect(try cut.partition("single", 29).leader == id) }
@@ -100,7 +100,7 @@ import Testing
     }
 
     @Test func boundOnTheSizeHoldsForEveryRecord() throws {
-        // A batch that just fits by the bound must fit in truth: bounds are never too small.
+        // The size bound must never be below the encoded size.
         var random = SeededGenerator(seed: 3)
         var cluster = TestCluster(seed: 3) { $0.maxBatchBytes = 700 }
         for _ in 0..<300 { try cluster.step(&random) }

@@ -31,7 +31,7 @@ import Testing
         let epoch = cluster.epoch(1)
         let intruder = cluster.request(1)
         #expect(refusal { try cluster.register(intruder) } == .brokerNotAvailable)
-        // It may have died just now, and what it sent last come a little later.
+        // It may have just died, and its last heartbeat may arrive late.
         for _ in 0..<3 {
             try cluster.heartbeat(1)
             #expect(refusal { try cluster.register(intruder) } == .brokerNotAvailable)
@@ -119,7 +119,7 @@ import Testing
         #expect(cluster.isFenced(2) == true)
     }
 
-    @Test("A controller that stands still again and again notices a dead broker all the same")
+    @Test("A controller that pauses repeatedly still detects a dead broker")
     func controllerThatStandsStillOften() throws {
         var cluster = try TestCluster(brokers: 2)
         for _ in 0..<10 {
@@ -143,7 +143,7 @@ import Testing
     }
 
     @Test(
-        "A broker's dead predecessor is never taken for a live process, whoever becomes the controller"
+        "A broker's dead predecessor is never mistaken for a live process, across controller failovers"
     )
     func controllersChangeWhileABrokerWaitsForItsPredecessor() throws {
         var cluster = try TestCluster(brokers: 2)
@@ -151,7 +151,7 @@ import Testing
         for _ in 0..<20 {
             try cluster.pass(.seconds(2), alive: [2])
             #expect(refusal { try cluster.register(successor) } == .brokerNotAvailable)
-            // One that is alive is told from it under each of them.
+            // Each controller still recognizes a live duplicate.
             let intruder = cluster.request(2)
             #expect(refusal { try cluster.register(intruder) } == .brokerNotAvailable)
             try cluster.failOver()

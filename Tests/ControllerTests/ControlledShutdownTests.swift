@@ -21,7 +21,7 @@ import Testing
         let reply = try cluster.heartbeat(1, wantsShutdown: true)
         #expect(reply.shouldShutDown && reply.isFenced)
         #expect(cluster.isFenced(1) == true)
-        // The answer may get lost: the next one is the same, once the fencing has spread too.
+        // The response may be lost; a retry gets the same one once the other brokers have applied the fencing.
         try cluster.heartbeat(2)
         try cluster.heartbeat(3)
         #expect(try cluster.heartbeat(1, wantsShutdown: true).shouldShutDown)

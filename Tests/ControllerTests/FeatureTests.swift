@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    /// At level 6, with brokers 1 and 2 that support all that this release does.
+    /// A cluster at level 6, whose brokers 1 and 2 support all levels of this release.
     private func cluster() throws -> TestCluster {
         var cluster = TestCluster()
         cluster.commit(cluster.state.takeOver())
@@ -70,7 +70,7 @@ import Testing
         let silent = message {
             try update(&cluster, 7, HeardLevels(voters: [100: 6...7, 101: nil]))
         }
-        #expect(try #require(silent).contains("controller 101 has not said"))
+        #expect(try #require(silent).contains("controller 101 has not reported"))
         let old = message {
             try update(&cluster, 7, HeardLevels(voters: [100: 6...7, 101: 1...6]))
         }
@@ -93,7 +93,7 @@ import Testing
         registration.featureLevels = nil
         try cluster.commitAndFailOver([[.registerBroker(registration)]])
         let unknown = message { try update(&cluster, 7, HeardLevels()) }
-        #expect(try #require(unknown).contains("broker 1 has not said"))
+        #expect(try #require(unknown).contains("broker 1 has not reported"))
         try update(&cluster, 7, HeardLevels(observers: [1: 6...7]))
         #expect(cluster.image.featureLevel == 7)
     }
@@ -109,10 +109,11 @@ import Testing
         var cluster = try cluster()
         let heard = HeardLevels(voters: [100: 1...9])
         #expect(
-            try #require(message { try update(&cluster, 0, heard) }).contains("never goes back"))
+            try #require(message { try update(&cluster, 0, heard) }).contains(
+                "cannot be downgraded"))
         let next = MetadataFeatures.supported.upperBound + 1
         let beyond = message { try update(&cluster, next, heard) }
-        #expect(try #require(beyond).contains("beyond this release"))
+        #expect(try #require(beyond).contains("is not supported by this release"))
     }
 
     @Test func unknownFeatureNamesTheNearest() throws {
@@ -164,7 +165,7 @@ import Testing
         #expect(
             "\(error)"
                 == "the cluster is at level \(newest + 1) of metadata.version, and this release "
-                + "understands \(newest) at most; upgrade this node")
+                + "supports at most \(newest); upgrade this node")
         #expect(image.features.isEmpty)
     }
 }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Controller
 
-/// Leaders that go back to where they belong, and those that an operator elects.
+/// Automatic preferred leader elections, and elections that an operator requests.
 @Suite struct LeaderBalanceTests {
     private var cluster: TestCluster
 
@@ -92,7 +92,7 @@ import Testing
         #expect(
             cluster.commit(try cluster.state.electLeaders(request)).first?.refusal?.code
                 == .electionNotNeeded)
-        // 3 was in sync last, and does not come back.
+        // Broker 3 was the last in sync, and does not return.
         for id in [1, 2, 3] as [NodeID] { cluster.kill(id) }
         #expect(
             cluster.commit(try cluster.state.electLeaders(request)).first?.refusal?.code
@@ -103,7 +103,7 @@ import Testing
         #expect(try cluster.partition("t").leader == nil)
         let result = try cluster.state.electLeaders(request)
         #expect(result.elections.map(\.reason) == [.unclean])
-        // Of the later epoch, though shorter.
+        // The later epoch wins although that log is shorter.
         #expect(result.reply.first?.leader == 2)
         #expect(refusal { _ = try cluster.state.electLeaders(.init(kind: .unclean)) } != nil)
     }

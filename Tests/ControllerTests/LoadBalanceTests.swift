@@ -6,8 +6,7 @@ import Testing
 
 @testable import Controller
 
-/// What brokers tell of their load, and when partitions move because of it: a topic of 12 partitions on three
-/// brokers, and a fourth one that is new.
+/// Load reports and automatic moves, with a topic of 12 partitions on three brokers and a new fourth broker.
 @Suite struct LoadBalanceTests {
     private var cluster: TestCluster
     private let topic: TopicID
@@ -36,7 +35,7 @@ import Testing
             now: cluster.now)
     }
 
-    /// Time passes, in which all brokers tell their load.
+    /// Advances time while all brokers report their load.
     private mutating func wait(
         _ duration: Duration, alive: [NodeID] = [1, 2, 3, 4]
     ) throws -> BalanceProblem? {
@@ -66,16 +65,16 @@ import Testing
 
     private var sentence: String { cluster.state.balanceSentence(now: cluster.now) }
 
-    // MARK: When
+    // MARK: When moves start
 
     @Test mutating func aNewBrokerGetsReplicasOnceItHasBeenThereForAWhile() throws {
         #expect(try wait(.seconds(19)) == nil)
-        #expect(sentence.contains("neither come nor gone"))
+        #expect(sentence.contains("no broker has joined or left"))
         let moves = try begin(try wait(.seconds(2)))
         #expect(moves.reduce(0) { $0 + $1.added.count } == 9)
         #expect(moves.allSatisfy { $0.added == [4] || $0.added.isEmpty })
-        #expect(sentence.hasPrefix("9 partitions are on the way to other brokers, as broker 4"))
-        // Nothing else begins meanwhile.
+        #expect(sentence.hasPrefix("9 partitions are being reassigned because broker 4"))
+        // No other move starts meanwhile.
         #expect(try wait(.seconds(30)) == nil)
         for number in 0..<12 as Range<Int32> {
             let state = try cluster.partition("t", number)
@@ -85,7 +84,7 @@ import Testing
         #expect(cluster.image.replicaCount(of: 4) == 9)
         let next = try begin(try wait(.seconds(1)))
         #expect(next.isEmpty)
-        #expect(sentence == "The load is even, and nothing has to move.")
+        #expect(sentence == "The load is balanced.")
     }
 
     @Test mutating func thatCanBeSwitchedOff() throws {
@@ -99,10 +98,10 @@ import Testing
     @Test mutating func nothingMovesWhileABrokerIsDownThatHasReplicas() throws {
         cluster.kill(3)
         #expect(try wait(.seconds(30), alive: [1, 2, 4]) == nil)
-        #expect(sentence == "Nothing moves while broker 3 is down.")
+        #expect(sentence == "Balancing is paused while broker 3 is down.")
         try cluster.heartbeat(3)
         cluster.kill(4)
-        // It has nothing that could be missed.
+        // A broker without replicas does not block balancing.
         #expect(try wait(.seconds(30), alive: [1, 2, 3]) != nil)
     }
 
@@ -115,7 +114,7 @@ import Testing
             for broker in [1, 2, 3] as [NodeID] { try tell(broker) }
             #expect(cluster.state.balanceProblem(now: cluster.now) == nil)
         }
-        #expect(sentence == "Nothing moves before broker 4 has told its load.")
+        #expect(sentence == "Balancing is paused until broker 4 has reported its load.")
         #expect(try tell(4, isComplete: false) == true)
         #expect(cluster.state.balanceProblem(now: cluster.now) == nil)
         #expect(try tell(4) == false)
@@ -131,7 +130,7 @@ import Testing
         let begun = cluster.commit(try cluster.state.begin(plan, now: cluster.now))
         #expect(begun.count == plan.moves.count - 1)
         #expect(!begun.contains { $0.partition == moved.partition })
-        // And as a whole while a reassignment is under way.
+        // The whole plan is dropped while a reassignment is in progress.
         let more = cluster.commit(try cluster.state.begin(plan, now: cluster.now))
         #expect(more.isEmpty)
     }
@@ -149,7 +148,7 @@ import Testing
         let early = cluster.state.giveUpMoves(now: cluster.now)
         #expect(early == nil)
         _ = try wait(.seconds(11), alive: [1, 2, 3])
-        // What does not come to be decided is tried again.
+        // A cancellation that was not committed is retried.
         let lost = cluster.state.giveUpMoves(now: cluster.now)
         #expect(lost != nil)
         let undone = cluster.state.giveUpMoves(now: cluster.now)
@@ -193,7 +192,7 @@ import Testing
         cluster.commit(try cluster.state.reassign(wishes))
         #expect(cluster.image.reassigned.isEmpty)
         #expect(try wait(.seconds(30)) == nil)
-        #expect(sentence.contains("ended before they were done"))
+        #expect(sentence.contains("moves were canceled"))
     }
 
     @Test mutating func whatAnOperatorHasMovedStaysForAWhile() throws {
@@ -214,12 +213,12 @@ import Testing
         cluster.kill(4)
         try cluster.failOver()
         #expect(try wait(.seconds(110), alive: [1, 2, 3]) == nil)
-        #expect(sentence.contains("on the way to other brokers"))
+        #expect(sentence.contains("being reassigned"))
         #expect(try wait(.seconds(15), alive: [1, 2, 3]) != nil)
         #expect(!cluster.image.reassigned.isEmpty)
     }
 
-    /// All replicas of every partition that is on its way are in sync.
+    /// Brings all replicas of every reassigned partition in sync.
     private mutating func finishMoves() throws {
         for id in cluster.image.reassigned.sorted() {
             let replicas = try cluster.partition("t", id.partition).replicas
@@ -239,7 +238,7 @@ import Testing
     @Test mutating func aNewControllerKnowsWhatAnOperatorWants() throws {
         let moves = try begin(try wait(.seconds(21)))
         let moved = try #require(moves.first { !$0.added.isEmpty })
-        // The operator wants the same.
+        // The operator requests the same target.
         let request = ReassignmentRequest(
             topic: "t", partition: moved.partition, replicas: moved.to)
         cluster.commit(try cluster.state.reassign([request]))
@@ -315,7 +314,7 @@ import Testing
         #expect(problem.contains("(t-2) is stuck, as broker 4 is down"))
     }
 
-    // MARK: What is known
+    // MARK: Load reports
 
     @Test mutating func loadsAddUpToThoseOfBrokers() throws {
         let state = try cluster.partition("t", 3)
@@ -341,7 +340,7 @@ import Testing
                     load: PartitionLoad(size: 50, bytesIn: 7, bytesOut: 9, requests: 3))
             ])
         #expect(load.busiest(5, of: ["u"], in: cluster.image).isEmpty)
-        // A complete report that does not name it says that there is nothing any more.
+        // A complete report that omits the partition resets its load.
         try tell(leader)
         #expect(cluster.state.balance.load.load(of: id(3)) == .zero)
     }

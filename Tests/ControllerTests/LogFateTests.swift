@@ -5,11 +5,11 @@ import Testing
 @testable import Controller
 
 extension LogFates {
-    /// Of a log that has nothing.
+    /// The disposition of an empty log.
     fileprivate func fate(of id: TopicPartition) -> LogFate { fate(of: id) { .none } }
 }
 
-/// What a broker may do with the logs that it finds on its disks.
+/// What a broker does with the logs that it finds on its disks.
 @Suite struct LogFateTests {
     private func log(_ topic: TopicID, _ partition: Int32 = 0) -> TopicPartition {
         TopicPartition(topic: topic, partition: partition)
@@ -28,14 +28,14 @@ extension LogFates {
         #expect(fates.fate(of: log(gone)) == .deleted)
         #expect(fates.fate(of: log(TopicID(high: 1, low: 1))) == .unknown)
         #expect(LogFates(broker: 3, image: cluster.image).fate(of: log(kept)) == .unknown)
-        // All controllers have begun anew.
+        // All controllers have lost their metadata.
         for topic in [kept, gone] {
             #expect(LogFates(broker: 1).fate(of: log(topic)) == .unknown)
         }
     }
 
     @Test(
-        "Below level 4 only the record of a deletion counts, and not that a topic is missing later")
+        "Below level 4 only a deletion record counts, not a topic's later absence")
     func deletionsOfLowerLevels() throws {
         var cluster = try TestCluster(brokers: 1)
         try cluster.commitAndFailOver([[.featureLevel(name: "metadata.version", level: 3)]])
@@ -53,7 +53,7 @@ extension LogFates {
         try image.apply(.removeTopic(topic), at: image.nextOffset, delta: &delta)
         fates.deletedTopics = delta.deletedTopics
         #expect(fates.fate(of: log(topic)) == .deleted)
-        // The metadata were replaced by older ones, in which the topic is still there.
+        // The metadata was replaced by an older copy that still has the topic.
         fates.image = before
         #expect(fates.fate(of: log(topic)) == .assigned)
     }

@@ -14,7 +14,7 @@ import Testing
         return builder.finish(endOffset: image.nextOffset, epoch: image.lastEpoch)
     }
 
-    /// An image is equal to another only if all that is derived is equal too.
+    /// Image equality also covers the derived indexes.
     @Test(arguments: 1...20)
     func recordsOfAnImageMakeItAgain(_ seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))

@@ -5,10 +5,9 @@ import HashTreeCollections
 import Metadata
 import Testing
 
-/// What a broker's restart says about its replicas when some of its log directories can't be used.
+/// A broker's restart with unusable log directories.
 ///
-/// Broker 2 is the one that restarts. It has directories 1 and 2, and is an eligible leader replica
-/// of `t` with broker 3, while nobody leads it.
+/// Broker 2 restarts. It has directories 1 and 2, and is in the ELR of the leaderless topic `t` with broker 3.
 @Suite struct OfflineDirectoryTests {
     private var cluster: TestCluster
 
@@ -23,7 +22,7 @@ import Testing
 
     private static let directories = [DirectoryID(high: 1, low: 1), DirectoryID(high: 1, low: 2)]
 
-    /// Stops all brokers, cleanly or not, and starts broker 2 as it says.
+    /// Stops all brokers, cleanly or not, and restarts broker 2 with the given directories.
     private mutating func restart(
         clean: Bool = true, _ adjust: (inout RegistrationRequest) -> Void
     ) throws {
@@ -64,7 +63,7 @@ import Testing
         }
         #expect(try eligible == [2, 3])
         #expect(cluster.image.brokers[2]?.offlineDirectories == [Self.directories[1]])
-        // Back again, it is not new either.
+        // When the directory returns, it does not count as new.
         try cluster.heartbeat(2)
         try cluster.stop(2)
         try again { _ in }
@@ -105,7 +104,7 @@ import Testing
             $0.missingDirectories = 1
         }
         #expect(try eligible == [2])
-        // Reported before it serves: it does not lead what it can't use.
+        // The replica is reported offline before the broker is unfenced, so it is not elected.
         try cluster.report(2, .offline, "t")
         try cluster.heartbeat(2)
         #expect(try cluster.partition("t").leader == nil)

@@ -5,8 +5,7 @@ import Testing
 
 @testable import Controller
 
-/// A topic of one partition on brokers 1, 2, 3, in this order, with min ISR 2: what becomes of it
-/// when brokers can't use their replicas.
+/// Offline replicas of one partition on brokers 1, 2, 3, in this order, with min ISR 2.
 @Suite struct OfflineReplicaTests {
     private var cluster: TestCluster
 
@@ -25,7 +24,7 @@ import Testing
         #expect(reply.errors == [nil] && reply.newlyOffline == 1 && reply.leaderless == 0)
         #expect(try state.leader == 2 && state.isr == [2, 3])
         #expect(try state.offlineReplicas == [1])
-        // The two that are left are enough: it need not be waited for.
+        // The remaining two satisfy min ISR, so the ELR stays empty.
         #expect(try state.eligibleLeaderReplicas == [])
         #expect(try state.leaderEpoch == 1 && state.partitionEpoch == 1)
         #expect(cluster.image.isActive(1) && cluster.image.offlineCount(of: 1) == 1)
@@ -42,7 +41,7 @@ import Testing
         #expect(try state.leader == 2 && state.isr == [2, 3] && state.offlineReplicas == [1])
         try cluster.report(2, .full, "t")
         #expect(try state.leader == 3 && state.isr == [3] && state.offlineReplicas == [1, 2])
-        // All disks are full: what is there can be read.
+        // All disks are full, but the partition stays readable.
         let reply = try cluster.report(3, .full, "t")
         #expect(reply.newlyOffline == 0 && reply.errors == [nil])
         #expect(try state.leader == 3 && state.isr == [3] && state.offlineReplicas == [1, 2])
@@ -68,7 +67,7 @@ import Testing
         #expect(try cluster.report(3, .offline, "t").leaderless == 1)
         #expect(try state.leader == nil && state.isr == [])
         #expect(try state.eligibleLeaderReplicas == [2, 3])
-        // It is no better when the broker was away for a while, or another controller leads.
+        // Neither the broker's absence nor a controller failover changes that.
         cluster.kill(3)
         try cluster.heartbeat(3)
         try cluster.failOver()
@@ -100,7 +99,7 @@ import Testing
         #expect(try state.eligibleLeaderReplicas == [2, 3])
         try cluster.report(3, .damaged, "t")
         #expect(try state.eligibleLeaderReplicas == [2, 3])
-        // The other candidate comes back and leads; the report, repeated, is now heeded.
+        // The other candidate returns and leads, so the repeated report now takes effect.
         try cluster.heartbeat(3)
         #expect(try state.leader == nil)
         try cluster.heartbeat(2)
@@ -127,7 +126,7 @@ import Testing
         #expect(both.eligibleLeaderReplicas == [2])
         try cluster.pass(.seconds(70), alive: [1, 2, 3])
         #expect(try cluster.partition("u").leader == nil)
-        // It lacks what the last candidate had: possible, because the topic allows it.
+        // It lacks the last candidate's records, but the topic allows unclean elections.
         try cluster.report(1, .online, "u")
         try cluster.pass(.seconds(6), alive: [1, 2, 3])
         let state = try cluster.partition("u")

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Controller
 
-/// X5.
+/// X5: partitions are charged to a principal.
 @Suite("Partitions stay within their limit")
 struct PartitionLimitTests {
     private var cluster: TestCluster
@@ -18,7 +18,7 @@ struct PartitionLimitTests {
         try cluster.raiseLevel(to: MetadataFeatures.owners)
     }
 
-    /// Creates a topic; returns why that was refused.
+    /// Creates a topic, and returns the error if that is rejected.
     private mutating func refusal(
         _ name: String, _ partitions: Int = 0, of owner: Principal = .anonymous,
         on assignments: [[NodeID]] = []

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Controller
 
-/// Commands at random, sane and insane.
+/// Random commands, valid and invalid.
 ///
 /// Every commit checks C3 and C7 to C9; see `TestCluster`.
 @Suite struct RandomCommandTests {
@@ -112,11 +112,11 @@ extension TestCluster {
                 }
             }
         } catch is Failure {
-            // A refusal is as good an outcome as any.
+            // A rejection is a valid outcome.
         }
     }
 
-    /// Some partitions of a topic get other brokers, or have the old ones back.
+    /// Starts or cancels reassignments of some partitions of a topic.
     private mutating func reassignAtRandom(
         _ topic: String, _ random: inout SeededGenerator
     ) throws {
@@ -132,7 +132,7 @@ extension TestCluster {
         commit(try state.electLeaders(elections))
     }
 
-    /// With some of three directories open, some offline, and some gone.
+    /// Registers with each of three directories open, offline or lost.
     private mutating func registerAtRandom(
         _ broker: NodeID, _ random: inout SeededGenerator
     ) throws {
@@ -150,9 +150,9 @@ extension TestCluster {
         try register(request)
     }
 
-    /// Replicas of one broker, and now and then of another one.
+    /// Reports replicas of one broker, and occasionally of another.
     ///
-    /// As long as it is only reported what is offline, no partition loses its last candidate.
+    /// Reports of offline replicas alone must never remove a partition's last candidate.
     private mutating func reportAtRandom(
         _ broker: NodeID, _ random: inout SeededGenerator
     ) throws {

@@ -43,7 +43,7 @@ import Testing
         #expect(moves.map(\.partition) == [0, 3, 4])
         for move in moves {
             #expect(move.added.count == 1 && !move.to.contains(1))
-            // The others keep their places.
+            // The other replicas keep their positions.
             #expect(zip(move.from, move.to).allSatisfy { $0 == $1 || $0 == 1 })
         }
         let after = counts(partitions, after: moves).replicas

@@ -21,7 +21,7 @@ import Testing
         return cluster.commit(try cluster.state.reassign([request])).first?.refusal
     }
 
-    /// The leader finds that these are in sync.
+    /// The leader proposes this ISR.
     private mutating func inSync(_ isr: NodeID...) throws {
         #expect(cluster.alterError(try cluster.alter("t", isr: isr)) == nil)
     }
@@ -34,7 +34,7 @@ import Testing
 
         try inSync(1, 2, 3, 4)
         try inSync(1, 2, 3, 4, 5)
-        // 4 is the first that is to remain, and leads only once nothing moves any more.
+        // Broker 4 is the first target replica, and leads only once the reassignment completes.
         #expect(cluster.commit(cluster.state.electPreferred(limit: 9)) == 0)
         #expect(try cluster.partition("t").leader == 1)
 
@@ -57,7 +57,7 @@ import Testing
         #expect(try cluster.partition("t").replicas == [2, 4])
     }
 
-    /// To add replicas must not keep anybody from writing: two of them would be asked for at once.
+    /// Adding replicas must not block writes by raising min ISR to 2 at once.
     @Test mutating func minIsrGoesByTheOldReplicasUntilTheEnd() throws {
         try cluster.create("one", assignments: [[1]])
         let request = ReassignmentRequest(topic: "one", partition: 0, replicas: [1, 2, 3])
@@ -68,7 +68,7 @@ import Testing
                 == 1)
         #expect(cluster.alterError(try cluster.alter("one", isr: [1, 2, 3])) == nil)
         let after = try cluster.partition("one")
-        // Nobody was taken away, and so no new epoch begins.
+        // No replica was removed, so the leader epoch is unchanged.
         #expect(after.replicas == [1, 2, 3] && after.leader == 1 && after.leaderEpoch == 0)
         #expect(!after.isBeingReassigned)
         #expect(cluster.image.minInSyncReplicas(topic: "one", replicas: 3) == 2)
@@ -97,9 +97,9 @@ import Testing
         #expect(try cluster.partition("t").replicas == [4, 5, 6])
     }
 
-    /// Otherwise it could neither end nor be cancelled.
+    /// Otherwise it could neither complete nor be canceled.
     ///
-    /// The log of broker 1 is not given up: it may have more.
+    /// Broker 1 keeps its log, which may have more records.
     @Test mutating func anUncleanElectionOfTheOnlyTargetEndsTheReassignment() throws {
         try cluster.create(
             "one", configs: ["unclean.leader.election.enable": "true"], assignments: [[1]])
@@ -107,7 +107,7 @@ import Testing
         cluster.commit(try cluster.state.reassign([request]))
         cluster.kill(1)
         #expect(try cluster.partition("one").leader == nil)
-        // By itself no replica is elected that has copied a part only.
+        // A replica with a partial copy is never elected automatically.
         cluster.commit(cluster.state.electByLogs(now: cluster.now))
         cluster.commit(cluster.state.electByLogs(now: cluster.now + .seconds(90)))
         #expect(try cluster.partition("one").leader == nil)
@@ -122,7 +122,7 @@ import Testing
     @Test("L27") mutating func cancellingBringsTheOldReplicasBackInTheirOrder() throws {
         _ = try reassign([4, 3, 2])
         try inSync(1, 2, 3, 4)
-        // Nothing of the old order is lost.
+        // The original order is preserved.
         #expect(try cluster.partition("t").replicas == [4, 3, 2])
         _ = try reassign([1, 5, 6])
         try inSync(2, 3, 4, 5)
@@ -130,7 +130,7 @@ import Testing
         let state = try cluster.partition("t")
         #expect(state.replicas == [4, 3, 2] && state.isr == [4, 3, 2] && state.leader == 4)
         #expect(!state.isBeingReassigned)
-        // A replica was taken away, and what it has told counts for nothing from now on.
+        // A replica was removed, so a new leader epoch voids its fetch position.
         #expect(state.leaderEpoch == 2)
         #expect(try reassign([])?.code == .noReassignmentInProgress)
     }
@@ -140,9 +140,9 @@ import Testing
         try inSync(1, 2, 3, 4, 5)
         for id in [2, 3] as [NodeID] { cluster.kill(id) }
         let refusal = try #require(try reassign([]))
-        #expect(refusal.message.contains("too few are in sync"))
+        #expect(refusal.message.contains("too few of its original replicas are in sync"))
         #expect(try cluster.partition("t").isBeingReassigned)
-        // Nor may another plan give the new ones up.
+        // A new target may not drop the added replicas either.
         #expect(try reassign([1, 2, 6]) != nil)
         try cluster.start(2)
         try inSync(1, 2, 4, 5)
@@ -163,7 +163,7 @@ import Testing
     }
 
     @Test mutating func whatNeedsNoCopyHappensAtOnce() throws {
-        // Another order: the preferred leader follows a moment later.
+        // A reordering: the preferred leader is elected shortly afterwards.
         _ = try reassign([3, 1, 2])
         #expect(try cluster.partition("t").replicas == [3, 1, 2])
         #expect(try cluster.partition("t").leader == 1)
@@ -224,7 +224,7 @@ import Testing
         #expect(fate(1, 0) == .assigned && fate(4, .none) == .assigned)
         try inSync(1, 2, 3, 4)
         #expect(fate(1, 0) == .deleted)
-        // These metadata were restored from a backup, and broker 1 got the replica back in what is lost.
+        // The metadata is from a backup, and broker 1 regained the replica in the lost records.
         #expect(fate(1, 1) == .unknown)
         #expect(fate(5, 0) == .unknown)
         let copy = try MetadataImage(
@@ -235,8 +235,9 @@ import Testing
         #expect(fate(1, 0) == .assigned)
     }
 
-    /// The controllers were restored from a backup, and broker 1 had got its replica back since: as no leader has
-    /// written anything, its log knows of no later epoch.
+    /// The controllers were restored from a backup that predates broker 1 regaining its replica.
+    ///
+    /// No leader has written since, so its log has no later epoch.
     @Test mutating func metadataThatMayBeOlderDeleteNoLogOfAFormerReplica() throws {
         let id = TopicPartition(topic: try #require(cluster.image.topicIDs["t"]), partition: 0)
         _ = try reassign([2, 3, 4])

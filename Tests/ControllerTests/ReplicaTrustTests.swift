@@ -5,14 +5,13 @@ import HashTreeCollections
 import Metadata
 import Testing
 
-/// Who may still lead after brokers have died: a topic of one partition on brokers 1, 2, 3, in this order,
-/// with min ISR 2, whose records are on stable storage before they are committed.
+/// Leader eligibility after crashes, for one partition on brokers 1, 2, 3 with min ISR 2 and `flush.policy=commit`.
 @Suite struct ReplicaTrustTests {
     private var cluster: TestCluster
 
     init() throws {
         cluster = TestCluster()
-        // `UnprovenReplicaTests` are about the wait for other logs.
+        // `UnprovenReplicaTests` covers the wait for other logs.
         cluster.state.options.node.eligibleLeaderWait = .zero
         try cluster.raiseLevel(to: MetadataFeatures.supported.upperBound)
         for id in [1, 2, 3] as [NodeID] { try cluster.start(id) }
@@ -53,7 +52,7 @@ import Testing
     }
 
     @Test(
-        "P2: a replica that others went on without does not lead because it was the first to return"
+        "P2: a replica that fell behind is not elected for being the first to return"
     )
     mutating func oneAfterTheOther() throws {
         cluster.kill(1)
@@ -66,14 +65,14 @@ import Testing
         #expect(try leader() == 2)
     }
 
-    @Test("L7: a broker that died leaves the ISR, even if nobody has noticed before it returns")
+    @Test("L7: a crashed broker leaves the ISR even if it returns before the crash is detected")
     mutating func quickReturn() throws {
         cluster.now = cluster.now + .seconds(10)
         try cluster.register(cluster.request(1))
         #expect(try cluster.partition("t").isr == [2, 3] && leader() == 2)
     }
 
-    @Test("C5: what a topic's flush policy is decides, and not the broker's own")
+    @Test("C5: the topic's flush policy overrides the broker's")
     mutating func policyOfTheTopic() throws {
         try cluster.create("lax", configs: ["flush.policy": "os"], assignments: [[1, 2, 3]])
         killAll()
@@ -87,7 +86,7 @@ import Testing
     }
 
     @Test(
-        "C5: a broker with an unknown flush policy is trusted after a clean stop only"
+        "C5: a broker with an unknown flush policy is trusted only after a clean shutdown"
     )
     mutating func unknownFlushPolicy() throws {
         cluster.flushPolicy = nil
@@ -99,14 +98,14 @@ import Testing
     }
 
     @Test(
-        "C5: a flush policy that became commit a moment ago says nothing of what was committed before"
+        "C5: a recent change to flush.policy=commit does not cover earlier records"
     )
     mutating func recentChangeOfThePolicy() throws {
         func alter(_ cluster: inout TestCluster, _ operation: ConfigAlteration.Operation) throws {
             let alteration = ConfigAlteration(name: "flush.policy", operation: operation)
             cluster.commit(try cluster.state.alterConfigs(of: .topic("t"), [alteration]))
         }
-        // To name what is in force changes nothing.
+        // Setting the policy that is already in effect changes nothing.
         try alter(&cluster, .set("commit"))
         var same = cluster
         for id in [1, 2, 3] as [NodeID] { same.kill(id) }
@@ -126,7 +125,7 @@ import Testing
         #expect(try later.partition("t").leader == 2)
     }
 
-    @Test("S12: a new disk costs a broker the replicas that were on the old one, and no others")
+    @Test("S12: replacing a disk loses only the replicas that were on it")
     mutating func oneOfTwoDisksIsReplaced() throws {
         let disks = (1...3).map { DirectoryID(high: 6, low: UInt64($0)) }
         try cluster.stop(1)
@@ -144,7 +143,7 @@ import Testing
         #expect(try cluster.partition("on-second").eligibleLeaderReplicas == [])
     }
 
-    @Test("A lost directory is remembered until the broker has told what was in it")
+    @Test("A lost directory is remembered until the broker has reported its lost logs")
     mutating func crashBeforeTheLossIsReported() throws {
         cluster.kill(3)
         #expect(try registerWithNewDisk(3).hasLostDirectories)
@@ -159,7 +158,7 @@ import Testing
         #expect(try cluster.replayed() == cluster.image)
     }
 
-    @Test("While a directory can't be opened, nobody forgets that another one is lost")
+    @Test("A lost directory is remembered while another one can't be opened")
     mutating func lostAndOfflineAtOnce() throws {
         let disks = (1...4).map { DirectoryID(high: 6, low: UInt64($0)) }
         func register(
@@ -178,11 +177,11 @@ import Testing
         #expect(try !register(&cluster, [disks[0], disks[3], disks[2]]))
     }
 
-    @Test("A report of a loss that comes late does not cost a replica what it has fetched since")
+    @Test("A delayed loss report does not discredit the records fetched since")
     mutating func lateReport() throws {
         try cluster.report(1, .online, isLost: true, "t")
         #expect(try cluster.partition("t").isr == [1, 2, 3])
-        // What could not even be made anew before the broker served is still heeded.
+        // The report still counts for a log that could not be recreated before the broker was unfenced.
         try cluster.report(1, .offline, "t")
         try cluster.report(1, .online, isLost: true, "t")
         #expect(try cluster.partition("t").isr == [2, 3] && leader() == 2)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Controller
 
-/// Topics that the metadata have lost, made again from what brokers have.
+/// Restoring topics that the metadata has lost from the brokers' logs.
 @Suite struct RestoreTopicTests {
     private let id = TopicID(high: 4, low: 5)
 
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(
-        "P1: the log of the last epoch leads, of several the longest, in an epoch above all of them"
+        "P1: the log with the latest epoch, then the longest, leads in an epoch above all of them"
     )
     func bestLogLeads() throws {
         var cluster = try TestCluster(brokers: 3)
@@ -39,11 +39,11 @@ import Testing
         let first = try cluster.partition("t", 0)
         #expect(first.replicas == [3, 1, 2] && first.isr == [3] && first.leader == 3)
         #expect(first.leaderEpoch == 6)
-        // Nobody has anything of it.
+        // No broker has a log of this partition.
         let second = try cluster.partition("t", 1)
         #expect(second.leader != nil && second.leaderEpoch == 0)
         #expect(restored.partitions.map(\.isNew) == [false, true, false])
-        // Who has the same is in sync; not one broker leads them all.
+        // Equal logs are in sync, and their leaders are spread.
         let third = try cluster.partition("t", 2)
         #expect(Set(third.isr) == [1, 2, 3] && third.leader == 3 && third.leaderEpoch == 2)
         #expect(restored.partitions.map(\.endOffset) == [80, 0, 7])
@@ -63,7 +63,7 @@ import Testing
         #expect(settings.cleanupPolicy == [.delete])
     }
 
-    @Test("C14: producers that the logs know get no successor with the same id")
+    @Test("C14: producer ids in the restored logs are not reused")
     func producerIDs() throws {
         var cluster = try TestCluster(brokers: 1)
         try cluster.raiseLevel(to: 6)
@@ -75,7 +75,7 @@ import Testing
         #expect(block.first == next)
     }
 
-    @Test("What can't be restored is refused, with a way out")
+    @Test("An impossible restore is rejected, and the error names the next step")
     func refusals() throws {
         var cluster = try TestCluster(brokers: 2)
         try cluster.raiseLevel(to: 6)
@@ -104,7 +104,7 @@ import Testing
             message(LostTopic(id: id, name: "u", copies: [good]))?.contains("was deleted") == true)
     }
 
-    @Test("Metadata that are older than a log elect nobody before the best log is found")
+    @Test("Metadata older than a log elects no leader until the best log is found")
     func nobodyLeadsByOldMetadata() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
@@ -129,14 +129,14 @@ import Testing
         let copies = [copy(0, 1, epoch: 2, end: 9), copy(0, 3, epoch: 1, end: 12)]
         let restored = try cluster.state.restoreTopic(
             LostTopic(id: topic, name: "t", copies: copies))
-        // Not checked like other decisions: C9 lets an operator choose a leader from outside the ISR.
+        // Bypasses the usual checks, because an operator may choose a leader from outside the ISR (C9).
         cluster.state.adopt(restored)
         #expect(try cluster.partition("t").leader == 1)
         #expect(try cluster.partition("t").leaderEpoch == 3)
     }
 
-    /// Every replica is in sync then, so that no leader ever asks for another ISR.
-    @Test("A reassignment that has all it needs ends with the restoration, and no log is given up")
+    /// Every replica is in sync afterwards, so no ISR change would complete the reassignment.
+    @Test("A restore completes a reassignment whose target is in sync, and deletes no log")
     func restoredWhileReassigned() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
@@ -155,7 +155,7 @@ import Testing
         #expect(restored.partitions.map(\.replicas) == [[2, 3]])
     }
 
-    @Test("A controller that takes over ends a reassignment that has all it needs")
+    @Test("A new controller completes a reassignment whose target is in sync")
     func takeOverEndsReassignments() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
@@ -164,7 +164,7 @@ import Testing
             try cluster.state.reassign([
                 ReassignmentRequest(topic: "t", partition: 0, replicas: [2, 3])
             ]))
-        // The second half of a decision was lost.
+        // The second half of a change was lost.
         try cluster.commitAndFailOver([
             [
                 .partitionChange(
@@ -176,7 +176,7 @@ import Testing
         #expect(cluster.image.reassigned.isEmpty)
     }
 
-    @Test("Where the metadata are older than the logs, the best of these leads in a later epoch")
+    @Test("Where the metadata is older than the logs, the best log leads in a later epoch")
     func olderMetadata() throws {
         var cluster = try TestCluster(brokers: 3)
         let topic = try cluster.create("t", assignments: [[1, 2, 3], [1, 2, 3]])
@@ -191,7 +191,7 @@ import Testing
         let state = try cluster.partition("t", 0)
         #expect(state.leader == 1 && state.isr == [1, 2] && state.leaderEpoch == 8)
         #expect(try cluster.partition("t", 1) == untouched)
-        // Once more changes nothing.
+        // Repeating the restore changes nothing.
         #expect(cluster.commit(try cluster.state.restoreTopic(lost)).partitions.isEmpty)
     }
 }

@@ -12,13 +12,13 @@ struct TestCluster {
     var now = MonotonicTime.zero
     private(set) var log: [MetadataRecord] = []
     private var incarnations: UInt64 = 0
-    /// Loses the last batches of decisions that have several, together with the controller.
+    /// Drops the last batches of multi-batch changes, and fails the controller over.
     var cuts: SeededGenerator?
     private(set) var cutCount = 0
     /// Bytes of the records in the largest batch so far.
     private(set) var largestBatch = 0
 
-    /// What brokers say that they do for topics without a flush policy.
+    /// The default flush policy that brokers register with.
     var flushPolicy: FlushPolicy? = .commit
 
     static let id = "test-cluster"
@@ -31,9 +31,7 @@ struct TestCluster {
             generator: SeededGenerator(seed: seed))
     }
 
-    /// With brokers 1 ...
-    ///
-    /// `brokers` registered and serving.
+    /// Creates a cluster with active brokers 1 through `brokers`.
     init(brokers: Int, _ configure: (inout ControllerOptions) -> Void = { _ in }) throws {
         self.init(configure)
         for id in 1...brokers { try start(NodeID(Int32(id))) }
@@ -58,7 +56,9 @@ struct TestCluster {
         for (number, batch) in result.batches.enumerated() {
             if number > 0, isCut() {
                 cutCount += 1
-                do { try failOver() } catch { Issue.record("no image after a cut: \(error)") }
+                do { try failOver() } catch {
+                    Issue.record("no image after losing batches: \(error)")
+                }
                 return result.reply
             }
             let before = committed
@@ -79,7 +79,7 @@ struct TestCluster {
         return result.reply
     }
 
-    /// These records are all that a new controller finds.
+    /// Commits only these batches, and fails over.
     mutating func commitAndFailOver(_ batches: [[MetadataRecord]]) throws {
         for batch in batches {
             let before = try replayed()
@@ -103,7 +103,7 @@ struct TestCluster {
         return Int.random(in: 0..<4, using: &generator) == 0
     }
 
-    /// A controller that takes over with nothing but the log.
+    /// Replaces the controller with one that has only the log.
     mutating func failOver() throws {
         state = ControllerState(
             image: try replayed(), options: state.options, now: now, generator: state.generator)
@@ -154,7 +154,7 @@ struct TestCluster {
         return commit(result)
     }
 
-    /// Registers the broker, without proof of a clean stop, and lets it serve.
+    /// Registers the broker without a clean shutdown, and unfences it.
     mutating func start(
         _ id: NodeID, rack: String? = nil, previous: BrokerEpoch = .none,
         directories: [DirectoryID]? = nil, levels: ClosedRange<Int32> = MetadataFeatures.supported
@@ -165,12 +165,12 @@ struct TestCluster {
         try heartbeat(id)
     }
 
-    /// The process dies and is seen to be dead.
+    /// Simulates a crash that the controller detects at once.
     mutating func kill(_ id: NodeID) {
         if let result = state.brokerGone(id, epoch: epoch(id)) { commit(result) }
     }
 
-    /// A controlled shutdown to its end.
+    /// Runs a controlled shutdown to completion.
     mutating func stop(_ id: NodeID) throws {
         while try !heartbeat(id, wantsShutdown: true).shouldShutDown {
             for other in image.activeBrokers { try heartbeat(other.id) }
@@ -181,7 +181,7 @@ struct TestCluster {
         while let result = state.expireSessions(now: now) { commit(result) }
     }
 
-    /// Time passes while the controller looks at its sessions as it should, and `alive` heartbeat.
+    /// Advances time, with regular session checks and heartbeats from `alive`.
     mutating func pass(_ duration: Duration, alive: [NodeID] = []) throws {
         let end = now + duration
         while now < end {
@@ -195,7 +195,7 @@ struct TestCluster {
     func epoch(_ id: NodeID) -> BrokerEpoch { image.brokers[id]?.epoch ?? .none }
     func isFenced(_ id: NodeID) -> Bool? { image.brokers[id]?.fenced }
 
-    /// The broker says of its replica of each of these partitions that it is in this state.
+    /// Reports the broker's replicas of these partitions as being in this state.
     @discardableResult
     mutating func report(
         _ broker: NodeID, _ state: ReplicaReport.State?, isLost: Bool = false,
@@ -240,7 +240,7 @@ struct TestCluster {
         return try #require(image.partition(TopicPartition(topic: id, partition: number)))
     }
 
-    /// Its leader proposes this ISR, with everything else as it should be unless it is given.
+    /// Proposes an ISR as the leader, with valid values for whatever is not given.
     func alter(
         _ topic: String, _ number: Int32 = 0, isr: [NodeID], by broker: NodeID? = nil,
         leaderEpoch: LeaderEpoch? = nil, partitionEpoch: PartitionEpoch? = nil,
@@ -269,10 +269,9 @@ struct TestCluster {
     }
 }
 
-/// C3 and C7 to C9, as far as two successive images show them.
+/// Checks C3 and C7 to C9 across two successive images.
 ///
-/// That an offline replica neither leads nor is in an ISR, the last candidate's neither, and is a
-/// replica, is among the rules of C8.
+/// The checks of C8 include that an offline replica is a replica, and neither leads nor is in the ISR.
 func checkRules(from old: MetadataImage, to new: MetadataImage, _ options: ControllerOptions) {
     for topic in new.topics.values {
         for (number, state) in topic.partitions.enumerated() {
@@ -293,7 +292,7 @@ func checkRules(from old: MetadataImage, to new: MetadataImage, _ options: Contr
             let taken = before.replicas.filter { !state.replicas.contains($0) }
             if !taken.isEmpty {
                 check(state.leaderEpoch > before.leaderEpoch, "C7 \(name) lost \(taken)")
-                // C13: unless only those are taken away again that were being added.
+                // C13, unless only replicas that were being added are removed.
                 let isAbandoned = taken.allSatisfy(before.addingReplicas.contains)
                 check(
                     isAbandoned || state.isr == state.replicas, "C13 \(name) after \(before)")
@@ -306,7 +305,7 @@ func checkRules(from old: MetadataImage, to new: MetadataImage, _ options: Contr
             guard let leader = state.leader else { continue }
             check(new.isActive(leader), "C9 \(name)")
             check(!state.offlineReplicas.contains(leader), "C9 \(name)")
-            // One that ends a reassignment by joining the ISR may lead at once: it holds everything (P11).
+            // A replica that completes a reassignment by joining the ISR may lead at once: it has all records (P11).
             let isClean =
                 (before.isr + before.eligibleLeaderReplicas).contains(leader)
                 || before.isBeingReassigned && !taken.isEmpty && state.isr == state.replicas
@@ -317,7 +316,7 @@ func checkRules(from old: MetadataImage, to new: MetadataImage, _ options: Contr
     }
 }
 
-/// Nobody waits for a leader while someone eligible is there, unless its log is to be compared with another.
+/// Checks that no partition is leaderless while an eligible replica is live, unless logs must be compared.
 func checkElections(_ image: MetadataImage) {
     for topic in image.topics.values {
         for (number, state) in topic.partitions.enumerated() where state.leader == nil {
@@ -331,12 +330,12 @@ func checkElections(_ image: MetadataImage) {
     }
 }
 
-/// Like `#expect`, for what is checked very often.
+/// A cheaper `#expect` for hot paths.
 private func check(_ condition: Bool, _ message: @autoclosure () -> String) {
     if !condition { Issue.record("\(message())") }
 }
 
-/// The code with which `body` is refused.
+/// Returns the error code that `body` throws.
 func refusal(_ body: () throws -> Void) -> ErrorCode? {
     do {
         try body()

@@ -24,7 +24,7 @@ import Testing
         let image = cluster.image
         #expect(cluster.commit(try cluster.state.createTopic(topic)) == first)
         #expect(cluster.image == image)
-        // Another request, or one without an id, is no repetition.
+        // A request with another id, or with none, is not a retry.
         for request in [UniqueID(high: 3, low: 4), nil] {
             #expect(
                 refusal {
@@ -36,7 +36,7 @@ import Testing
         #expect(cluster.commit(try cluster.state.createTopic(topic)) == first)
     }
 
-    @Test("C12: a repetition that comes after the deletion makes another topic")
+    @Test("C12: a retry that arrives after the deletion creates a different topic")
     func aLateRepetitionNeverGivesAnIdAgain() throws {
         var cluster = try TestCluster(brokers: 3)
         try cluster.raiseLevel(to: 6)
@@ -76,7 +76,7 @@ import Testing
         try cluster.create("t")
         let old = try #require(cluster.image.topic(named: "t")?.id)
         #expect(try delete(old) == old)
-        // Gone already: as if deleted now.
+        // Deleting it again succeeds.
         #expect(try delete(old) == old)
         try cluster.create("t")
         let new = try #require(cluster.image.topic(named: "t")?.id)

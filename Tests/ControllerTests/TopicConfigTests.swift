@@ -40,7 +40,7 @@ import Testing
         #expect(try #require(message([name: value])).hasPrefix(name))
     }
 
-    /// What a topic's config is without being set comes from the node's own file.
+    /// The default of an unset topic config comes from the node's configuration file.
     @Test(arguments: [
         ("cleanup.policy", "log.cleanup.policy", "compact"),
         ("retention.ms", "log.retention.ms", "5"),

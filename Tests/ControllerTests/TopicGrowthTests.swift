@@ -25,7 +25,7 @@ import Testing
             #expect(state.replicas.count == 3 && state.isr == state.replicas)
             #expect(state.leader == state.replicas.first)
         }
-        // A caller whose answer was lost asks again.
+        // A client retries after losing the response.
         #expect(try grow(&cluster, to: 5) == GrownTopic(partitions: 5, created: 0))
         #expect(cluster.image.topic(named: "t") == after)
     }
@@ -62,7 +62,7 @@ import Testing
         #expect(try cluster.partition("t", 1).replicas == [3, 1])
     }
 
-    /// Grown one by one, a topic lies as evenly as one that was made at once, also over racks.
+    /// A topic grown one partition at a time is spread as evenly as one created at once, across racks too.
     @Test(arguments: [2, 3])
     func placementGoesOnWhereItEnded(_ replicas: Int) throws {
         var cluster = TestCluster()

@@ -5,10 +5,10 @@ import Testing
 
 @testable import Controller
 
-/// Two topics that nobody leads: `u` allows unclean elections, and `t` does not.
+/// Two leaderless topics: `u` allows unclean elections, and `t` does not.
 ///
-/// Each has one partition on brokers 1 to 4, in this order, with min ISR 2. Brokers 1 and 2 were away when the
-/// others, who hold everything, died.
+/// Each has one partition on brokers 1 to 4, in this order, with min ISR 2. Brokers 1 and 2 were down when the other
+/// two, which hold all records, crashed.
 @Suite struct UncleanElectionTests {
     private var cluster: TestCluster
 
@@ -50,12 +50,12 @@ import Testing
     mutating func kindOfElection() throws {
         _ = cluster.state.electByLogs(now: cluster.now)
         let result = cluster.state.electByLogs(now: cluster.now + .seconds(6))
-        // Nobody has told where its log ends, as releases do that know nothing of it.
+        // No replica has reported its log end, as with older releases.
         #expect(result.elections.map(\.kind) == [.unclean] && result.elections.map(\.leader) == [1])
         #expect(result.elections[0].choice?.logEnd == nil)
     }
 
-    @Test("C10: it is known from which offset on records are lost, and who may have had more")
+    @Test("C10: the election reports the first lost offset, and which replicas may have had more")
     mutating func offsetsThatAreLost() throws {
         try tell(1, epoch: 1, offset: 100)
         try tell(2, epoch: 2, offset: 50)
@@ -72,7 +72,7 @@ import Testing
         #expect(asked.elections.map(\.choice?.unheard) == [[2, 3, 4]])
     }
 
-    @Test("Once every replica has told where its log ends nobody waits any longer")
+    @Test("The election proceeds as soon as every replica has reported its log end")
     mutating func allHaveTold() throws {
         for id in [3, 4] as [NodeID] {
             try cluster.register(cluster.request(id, directories: [DirectoryID(high: 5, low: 5)]))
@@ -88,7 +88,7 @@ import Testing
     }
 
     @Test(
-        "A change of the active controller, or of the config, costs no more than that all is told again"
+        "After a controller failover or a config change, replicas only need to report again"
     )
     mutating func controllerChanges() throws {
         try tell(1, epoch: 1, offset: 1)
@@ -112,11 +112,11 @@ import Testing
         #expect(try leader("t") == 2)
     }
 
-    @Test("While a broker starts that may hold everything, no worse replica takes its place")
+    @Test("No worse replica is elected while a broker that may hold all records is starting")
     mutating func betterReplicaIsStarting() throws {
         try cluster.register(cluster.request(3))
         for _ in 0..<100 {
-            // It looks through its logs.
+            // It is still recovering its logs.
             try cluster.heartbeat(3, applied: 0)
             try cluster.pass(.milliseconds(200), alive: [1, 2])
         }

@@ -5,10 +5,10 @@ import HashTreeCollections
 import Metadata
 import Testing
 
-/// Who leads when any disk may have come back in an earlier state.
+/// Elections when any disk may have been rolled back.
 ///
-/// The topic has one partition on the brokers 1, 2 and 3, with min ISR 2. They have died in this order, so that 2 and 3
-/// are eligible.
+/// The topic has one partition on brokers 1, 2 and 3, with min ISR 2. They crashed in this order, so 2 and 3 are in the
+/// ELR.
 @Suite struct UnprovenReplicaTests {
     private var cluster = TestCluster()
 
@@ -65,7 +65,7 @@ import Testing
             try cluster.pass(.seconds(1), alive: [2])
         }
         #expect(try leader() == nil)
-        // It serves a moment before it has told where its log ends.
+        // It is unfenced just before it reports its log end.
         try cluster.heartbeat(3)
         try cluster.pass(.seconds(1), alive: [2, 3])
         try tell(3, logEnd: 100)
@@ -82,7 +82,7 @@ import Testing
         #expect(try leader() == 3)
     }
 
-    @Test("A clean stop proves nothing if one of the directories is of an earlier one")
+    @Test("A clean shutdown proves nothing if a directory dates from an earlier one")
     mutating func oneDirectoryIsOld() throws {
         var request = cluster.request(2, previous: cluster.epoch(2))
         request.isDirectoryBehind = true
@@ -112,7 +112,7 @@ import Testing
         #expect(try leader() == nil && cluster.partition("t").unprovenReplicas == [2])
     }
 
-    @Test("What an earlier process has told of its log does not count")
+    @Test("A log end that an earlier incarnation reported does not count")
     mutating func toldBeforeACrash() throws {
         try start(2, logEnd: 100)
         cluster.kill(2)
@@ -134,7 +134,7 @@ import Testing
         #expect(try leader() == 2)
     }
 
-    @Test("P1, L15: nobody waits for a replica that is known to have lost its disk")
+    @Test("P1, L15: the election does not wait for a replica that is known to have lost its disk")
     mutating func otherHasLostItsDisk() throws {
         try start(2, logEnd: 10)
         try cluster.register(cluster.request(3, directories: [DirectoryID(high: 5, low: 5)]))

@@ -5,7 +5,7 @@ import Testing
 @testable import Identity
 
 @Suite struct ScramTests {
-    // The dialogue of RFC 7677, section 3.
+    // The example exchange of RFC 7677, section 3.
     private let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
     private var last: String { "c=biws,r=\(nonce),p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=" }
 
@@ -97,7 +97,8 @@ import Testing
 }
 
 @Suite struct TokenTests {
-    /// Made with Python's cryptography: alice's, of the issuer `i` for `a` and `b`, from second 1000 to 2000.
+    /// Generated with Python's cryptography: subject alice, issuer `i`, audiences `a` and `b`, valid from second 1000
+    /// to 2000.
     private let token =
         "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhbGljZSIsImlzcyI6ImkiLCJhdWQiOlsiYSIsImIiXSwibmJmIjoxMDAwLCJleHAiOjIwMDB9"
         + ".uZhWlHZudM7d-NcqvXzIRJbebnC9EkRkbTbxhw3RsAMa8O99UjEQCwL1gSoZgqEqyWF8177H9HrpcfIo07I37g"

@@ -132,7 +132,7 @@ import Testing
                 }
             }
             guard let record = try? MetadataRecord(decoding: bytes) else { continue }
-            // What it says may be nonsense: applying it must fail or be harmless.
+            // The decoded record may be invalid: applying it must fail or be harmless.
             var image = MetadataImage()
             try? image.apply(record, at: 0)
         }
