@@ -58,9 +58,9 @@ uint32_t millrace_crc32c_carry(uint32_t difference, size_t length) {
 }
 
 #if HARDWARE
-// The instruction takes three cycles, and one can start in each: so three runs of equal length are
-// computed side by side, then joined. To join means to carry a CRC past the zero bytes that stand
-// for the next run, which is linear: one table look-up a byte of the CRC.
+// The instruction has a latency of three cycles and a throughput of one, so three equal runs are computed interleaved,
+// then combined. Combining shifts a CRC over as many zero bytes as the next run has, which is linear: one table lookup
+// per byte of the CRC.
 enum { LONG_RUN = 4096, SHORT_RUN = 256 };
 static uint32_t past_long[4][256];
 static uint32_t past_short[4][256];
@@ -118,7 +118,7 @@ static uint32_t hardware(uint32_t crc, const uint8_t *data, size_t length) {
 }
 #endif
 
-// Before main, so that no call has to ask whether the tables are there.
+// Runs before main, so that no call has to check whether the tables are initialized.
 __attribute__((constructor)) static void prepare(void) {
     for (uint32_t byte = 0; byte < 256; byte++) {
         uint32_t crc = byte;

@@ -1,19 +1,19 @@
-/// The text as a JSON string, with its quotes, for people and programs that show it to them.
+/// Returns `text` as a quoted JSON string that is safe to print to a terminal.
 package func jsonString(_ text: String) -> String {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(text.utf8.count + 2)
     writeJSONString(text.utf8) { byte in
-        // Terminals may take it for a command.
+        // A terminal may interpret DEL as a command.
         if byte == 0x7f { bytes += Array("\\u007F".utf8) } else { bytes.append(byte) }
     }
     return String(decoding: bytes, as: UTF8.self)
 }
 
-/// Hands `write` each byte of the JSON string that stands for `characters`, which are UTF-8; quotes included.
+/// Calls `write` with each byte of the quoted JSON string for the UTF-8 `characters`.
 ///
-/// Control characters are escaped: the string stays on one line, and a terminal takes no commands from it.
-/// Keys of records are made with this function, and partitions and compaction tell keys apart by their bytes:
-/// the same characters must have the same form in every release.
+/// Control characters are escaped, so the string stays on one line and cannot control a terminal. Record keys are built
+/// with this function, and partitioning and compaction compare keys by their bytes, so the output must be the same in
+/// every release.
 @inlinable
 package func writeJSONString(_ characters: some Sequence<UInt8>, _ write: (UInt8) -> Void) {
     write(UInt8(ascii: "\""))

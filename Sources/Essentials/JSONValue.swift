@@ -1,4 +1,4 @@
-/// A JSON value whose fields keep the order in which they were written down.
+/// A JSON value whose object fields keep their order.
 package enum JSONValue: Sendable {
     case null
     case bool(Bool)

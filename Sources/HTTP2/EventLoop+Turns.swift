@@ -1,10 +1,10 @@
 internal import NIOCore
 
 extension EventLoop {
-    /// Runs `body` after all sockets of this loop that are ready have had their turn.
+    /// Runs `body` after the event loop has polled its sockets.
     ///
-    /// What `execute` is given runs before the loop looks at its sockets again, and so does what that hands
-    /// to `execute` in turn: long work in small pieces would keep every other connection waiting.
+    /// Tasks passed to `execute`, and the tasks that they enqueue, all run before the next poll, so a chain of them
+    /// would starve every other connection (S17).
     func executeAfterSockets(_ body: @escaping @Sendable () -> Void) {
         _ = scheduleTask(in: .microseconds(20), body)
     }

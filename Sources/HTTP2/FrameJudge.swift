@@ -1,26 +1,23 @@
-/// Decides from a frame's header whether a server lets nghttp2 handle it, or ends the connection of a client
-/// that breaks the rules.
+/// Validates a client's frame headers before nghttp2 handles the frames, and detects floods.
 ///
-/// Frames that move nothing (empty DATA, PRIORITY, PING and the like) cost the server time and the client
-/// next to none. A client may send a number of them at any time, some more each second, and some for each
-/// frame that it is sent. That is far more than any client needs: one that returns its windows for every
-/// small answer needs two for each.
+/// Idle frames (empty DATA, PRIORITY, PING and the like) are cheap to send but cost the server time. They are limited
+/// by a credit that refills each second and with each frame that the server sends. The limit is generous: a client that
+/// updates its windows after every small response needs two per response.
 struct FrameJudge: Sendable {
     enum Verdict: Equatable, Sendable {
         case handle
-        /// Handle it if its stream is known once all frames before it have been handled; else ask
-        /// `judgeClosed`.
+        /// Handle the frame if its stream is open once all earlier frames are handled; otherwise call `validateClosed`.
         case handleIfOpen
-        /// End the connection with this error.
+        /// Close the connection with this error.
         case refuse(HTTP2ErrorCode, String)
     }
 
-    /// Idle frames that a client may send in advance.
+    /// The maximum burst of idle frames.
     static let maxCredit = 10_000
-    /// Idle frames that it may send each second.
+    /// The sustained rate of idle frames.
     static let creditPerSecond = 1_000
     private static let creditPerSentFrame = 2
-    /// DATA that carries less and is not the last of its stream counts as an idle frame.
+    /// A smaller DATA frame that does not end its stream counts as idle.
     private static let smallData = 16
     private static let rememberedResets = 256
 
@@ -29,16 +26,15 @@ struct FrameJudge: Sendable {
     private var creditedAt: Duration
     /// The newest stream that the client has opened.
     private(set) var lastStreamID: Int32 = 0
-    /// The ids between the newest stream and the one before, which the client left out: such a stream can't
-    /// be opened any more.
+    /// The ids that the client skipped before its newest stream; they can no longer be opened.
     private var skippedIDs = 0..<0
-    /// Streams that this end has reset lately: frames that were on their way to them may still arrive.
+    /// Streams that the server reset recently, for which frames may still be in flight.
     private var resets: [Int32] = []
     private var forgottenReset: Int32 = 0
 
     /// - Parameters:
-    ///   - maxHeaderListBytes: what the client was told.
-    ///   - now: the time since any moment.
+    ///   - maxHeaderListBytes: the limit advertised to the client.
+    ///   - now: a monotonic time.
     init(maxHeaderListBytes: Int, now: Duration) {
         maxHeaderFrameBytes = max(16_384, maxHeaderListBytes)
         creditedAt = now
@@ -49,7 +45,7 @@ struct FrameJudge: Sendable {
         case FrameHeader.Kind.headers:
             guard frame.length <= maxHeaderFrameBytes else { return Self.longHeaders }
             if frame.streamID > lastStreamID {
-                // As `Int`, because a client may begin with the highest id that an `Int32` holds.
+                // As `Int`, because a client may start with `Int32.max`.
                 let next = lastStreamID == 0 ? 1 : Int(lastStreamID) + 2
                 if frame.streamID > next { skippedIDs = next..<Int(frame.streamID) }
                 lastStreamID = frame.streamID
@@ -72,12 +68,12 @@ struct FrameJudge: Sendable {
         }
     }
 
-    /// A frame that carries something has gone to the client.
+    /// Records that a HEADERS or DATA frame was sent to the client.
     mutating func sent() {
         credit = min(credit + Self.creditPerSentFrame, Self.maxCredit)
     }
 
-    /// This end has reset a stream.
+    /// Records that the server reset a stream.
     mutating func sentReset(of streamID: Int32) {
         if resets.count == Self.rememberedResets {
             forgottenReset = max(forgottenReset, resets.removeFirst())
@@ -85,13 +81,13 @@ struct FrameJudge: Sendable {
         resets.append(streamID)
     }
 
-    /// A frame for a stream that is over breaks the rules, unless this end has reset the stream.
+    /// Rejects a frame for a closed stream, unless the server reset that stream.
     func judgeClosed(_ id: Int32) -> Verdict {
         if id <= forgottenReset || resets.contains(id) { return .handle }
         if skippedIDs.contains(Int(id)) {
             return .refuse(.protocolError, "stream \(id) was opened after a later one")
         }
-        return .refuse(.streamClosed, "a frame came for stream \(id), which is closed")
+        return .refuse(.streamClosed, "received a frame for closed stream \(id)")
     }
 
     private mutating func spend(_ now: () -> Duration) -> Bool {
@@ -107,7 +103,7 @@ struct FrameJudge: Sendable {
     }
 
     private static let longHeaders = Verdict.refuse(
-        .frameSizeError, "a frame of header fields is larger than all of them may be")
+        .frameSizeError, "a header frame exceeds the header list size limit")
     private static let flood = Verdict.refuse(
-        .enhanceYourCalm, "too many frames that carry nothing")
+        .enhanceYourCalm, "too many empty or control frames")
 }

@@ -18,9 +18,9 @@ struct FrameHeader: Equatable, Sendable {
     var endsStream: Bool { flags & 0x1 != 0 }
 }
 
-/// Finds the frame headers in a stream of bytes, whatever the pieces it comes in.
+/// Finds the frame headers in a byte stream, regardless of how it is fragmented.
 struct FrameScanner: Sendable {
-    /// Bytes to pass over before the next header.
+    /// The bytes to skip before the next header.
     private var rest: Int
     private var high: UInt64 = 0
     private var headerBytes = 0
@@ -30,8 +30,7 @@ struct FrameScanner: Sendable {
         rest = preface
     }
 
-    /// Advances `index` to behind the next header that is complete in `bytes`, and returns it; `nil` when
-    /// the bytes end first.
+    /// Returns the next complete header and advances `index` past it, or returns `nil` at the end of `bytes`.
     mutating func next(_ bytes: UnsafeRawBufferPointer, _ index: inout Int) -> FrameHeader? {
         let skipped = min(rest, bytes.count - index)
         index += skipped

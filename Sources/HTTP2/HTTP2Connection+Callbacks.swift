@@ -1,7 +1,7 @@
 internal import CNghttp2
 internal import NIOCore
 
-/// What nghttp2 reports; called from inside `receive` and `drain` only.
+/// The nghttp2 callbacks, which run only inside `receive` and `drain`.
 extension HTTP2Connection {
     func beganHeaders(_ frame: UnsafePointer<nghttp2_frame>) -> Int32 {
         guard let session else { return 0 }
@@ -22,7 +22,7 @@ extension HTTP2Connection {
         guard !isEnded else { return }
         guard let stream = SessionCallbacks.stream(session, id), let delegate = stream.delegate
         else {
-            // Nobody will use these bytes, so the client gets their part of the window back at once.
+            // These bytes are discarded, so their flow-control window is returned at once.
             nghttp2_session_consume(session, id, bytes.count)
             return
         }
@@ -103,23 +103,23 @@ extension HTTP2Connection {
                 let stream = SessionCallbacks.stream(session, header.stream_id),
                 !stream.isRemoteEnded
             else { return }
-            // The answer is complete before the request is: ask the peer to stop (RFC 9113, 8.1),
-            // but in a moment, since some (curl 7.88) lose an answer that a reset follows at once.
-            // The timer holds only the id, because the memory of a closed stream is no longer counted.
+            // The response completed before the request, so ask the peer to stop (RFC 9113, 8.1). Delay that, because
+            // some clients (curl 7.88) drop a response that is immediately followed by a reset. The timer holds only
+            // the id, because the memory of a closed stream is no longer counted.
             _ = eventLoop.scheduleTask(in: .seconds(1)) { [id = stream.id] in
                 self.session.flatMap { SessionCallbacks.stream($0, id) }?.reset(.noError)
             }
         }
     }
 
-    /// nghttp2 will reset the stream of a frame that breaks the rules, and may never have opened it.
+    /// Records that nghttp2 will reset the stream of an invalid frame, which it may never have opened.
     func receivedInvalidFrame(_ frame: UnsafePointer<nghttp2_frame>) {
         if role == .server { judge.sentReset(of: frame.pointee.hd.stream_id) }
     }
 
     func couldNotSendFrame(_ frame: UnsafePointer<nghttp2_frame>) {
-        // A client's request that can't be sent any more, for example after a GOAWAY. nghttp2 never opened
-        // its stream, so it reports no close either.
+        // A request can no longer be sent, for example after a GOAWAY. nghttp2 never opened its stream, so it reports
+        // no close.
         guard role == .client, !isEnded,
             frame.pointee.hd.type == UInt8(NGHTTP2_HEADERS.rawValue),
             let stream = streams.first(where: { $0.id == frame.pointee.hd.stream_id })
@@ -132,7 +132,7 @@ extension HTTP2Connection {
         remove(stream, code == .noError ? .complete : .reset(code))
     }
 
-    /// nghttp2 has room for `length` bytes of the stream's body.
+    /// Returns how many body bytes, up to `length`, the stream has ready for nghttp2.
     func readData(
         _ session: OpaquePointer, _ stream: HTTP2Stream, length: Int,
         flags: UnsafeMutablePointer<UInt32>

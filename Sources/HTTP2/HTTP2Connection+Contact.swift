@@ -1,9 +1,9 @@
 internal import CNghttp2
 package import NIOCore
 
-/// Knowing, and not only hoping, that the peer has heard of this end lately.
+/// PINGs that prove that the peer has recently received data from this end.
 extension HTTP2Connection {
-    /// Sends a PING now, and then at that pace, for as long as the connection is there.
+    /// Sends a PING now, and then every `interval` until the connection closes.
     package func confirmContact(every interval: Duration) {
         eventLoop.preconditionInEventLoop()
         contactPings?.cancel()
@@ -19,10 +19,10 @@ extension HTTP2Connection {
         sendContactPing()
     }
 
-    /// Since when nothing at all has come though the peer owes an answer to such a PING; `nil` if it owes none.
+    /// Since when the peer has been silent with a PING outstanding; `nil` if none is outstanding.
     package var silentSince: NIODeadline? { awaitedContactPing.map { max($0, lastHeard) } }
 
-    /// The PING says when it was sent, so that its answer tells that without a list of those under way.
+    /// Sends a PING that carries its send time, so that no list of outstanding PINGs is needed.
     private func sendContactPing() {
         guard let session else { return }
         newestContactPing = eventLoop.now
@@ -37,17 +37,17 @@ extension HTTP2Connection {
         setNeedsDrain()
     }
 
-    /// The peer has answered a PING with these 8 bytes.
+    /// Handles a PING acknowledgement with this 8-byte payload.
     func receivedPingAnswer(_ data: UnsafeRawBufferPointer) {
         let sentAt = UInt64(bigEndian: data.loadUnaligned(as: UInt64.self))
-        // Others of our PINGs carry text, and a peer may answer what was never asked.
+        // Other PINGs carry text, and a peer may send unsolicited acknowledgements.
         guard let firstContactPing,
             (firstContactPing...eventLoop.now.uptimeNanoseconds)
                 .contains(sentAt)
         else { return }
         let contact = NIODeadline.uptimeNanoseconds(sentAt)
         lastContact = max(lastContact ?? contact, contact)
-        // Answers come in order. Of several PINGs that still wait, the newest stands for all.
+        // Acknowledgements arrive in order. The newest outstanding PING represents all of them.
         awaitedContactPing = newestContactPing.flatMap { $0 > contact ? $0 : nil }
         let delay = Duration(eventLoop.now - contact)
         contactDelay = min(delay, lastContactDelay ?? delay)

@@ -1,29 +1,29 @@
 internal import CNghttp2
 internal import NIOCore
 
-/// What the connection receives, on its way to nghttp2.
+/// The input path, from the channel to nghttp2.
 extension HTTP2Connection {
     enum Input {
-        /// All that came has been handled.
+        /// All input has been handled.
         case flowing
-        /// This is left for a later turn of the loop; the channel reads nothing more until it has been handled.
+        /// This input is deferred to a later event loop iteration; the channel stops reading until it is handled.
         case postponed(ByteBuffer)
-        /// The peer broke the rules: what it still sends is dropped.
+        /// The peer violated the protocol; further input is discarded.
         case refused
     }
 
-    /// What a client says before its first frame (RFC 9113, 3.4).
+    /// The client connection preface (RFC 9113, 3.4).
     package static let clientPreface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-    /// So many frames of one connection are handled before others get their turn.
+    /// The number of frames that one connection handles before it yields the event loop.
     private static let framesPerTurn = 256
 
-    /// Handles what the channel has read, now or after what is postponed.
+    /// Handles input from the channel, or appends it to the postponed input.
     func take(_ buffer: ByteBuffer) {
         switch input {
         case .flowing:
             receive(buffer)
         case .postponed(var rest):
-            // Nothing else may refer to these bytes when more are added, or all of them would be copied.
+            // Drop the other reference first, or the append would copy the whole buffer.
             input = .flowing
             rest.writeImmutableBuffer(buffer)
             input = .postponed(rest)
@@ -62,7 +62,7 @@ extension HTTP2Connection {
         context?.read()
     }
 
-    /// Has nghttp2 handle `bytes`; false if the connection is beyond repair.
+    /// Passes `bytes` to nghttp2; returns `false` after a fatal error.
     private func handle(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let session, !bytes.isEmpty else { return true }
         let taken = nghttp2_session_mem_recv(
@@ -74,13 +74,13 @@ extension HTTP2Connection {
         return false
     }
 
-    /// Handles a client's frames as long as they are in order, and not more than one turn's.
+    /// Validates and handles a client's frames, up to `framesPerTurn`.
     ///
-    /// - Returns: how many bytes are done with; -1 if the connection is beyond repair.
+    /// - Returns: the number of bytes consumed; -1 after a fatal error.
     private func handleJudged(_ bytes: UnsafeRawBufferPointer) -> Int {
         var handled = 0
         var index = 0
-        // A stream that frames not handled yet have opened and nothing has closed: no need to look for it.
+        // A stream opened by frames that nghttp2 has yet to see, and not closed since, needs no lookup.
         var newStream: Int32 = 0
         var isIntact = true
         func handle(upTo end: Int) {
@@ -89,7 +89,7 @@ extension HTTP2Connection {
             handled = end
             newStream = 0
             if headerBlock.isExcessive {
-                refuse(.enhanceYourCalm, "a list of header fields is far above the limit")
+                refuse(.enhanceYourCalm, "a header list is far above the size limit")
             }
         }
         var frameCount = 0
@@ -130,7 +130,7 @@ extension HTTP2Connection {
         return nghttp2_session_get_stream_remote_close(session, id) < 0
     }
 
-    /// Ends the connection with a GOAWAY that says why.
+    /// Closes the connection with a GOAWAY that carries the error code.
     private func refuse(_ code: HTTP2ErrorCode, _ reason: String) {
         guard let session, !isRefused else { return }
         input = .refused
@@ -141,7 +141,7 @@ extension HTTP2Connection {
         _ = eventLoop.scheduleTask(in: .seconds(1)) { self.close(.protocolViolation(reason)) }
     }
 
-    /// Gives the peer `count` bytes of the connection's window back.
+    /// Returns `count` bytes of the connection's flow-control window to the peer.
     package func consume(_ count: Int) {
         guard let session, count > 0 else { return }
         nghttp2_session_consume_connection(session, count)

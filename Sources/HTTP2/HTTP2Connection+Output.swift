@@ -1,18 +1,18 @@
 internal import CNghttp2
 internal import NIOCore
 
-/// What nghttp2 and the streams have to send, on its way to the channel.
+/// The output path, from nghttp2 and the streams to the channel.
 extension HTTP2Connection {
-    /// Bytes up to this many are copied next to the frame headers: cheaper than a write of their own.
+    /// Bodies up to this size are copied next to the frame header, which is cheaper than a separate write.
     private static let copyLimit = 2048
-    /// `output` goes to the channel when it has grown to this.
+    /// The size at which `output` is written to the channel.
     private static let outputLimit = 64 << 10
-    /// What one turn may write before other connections get theirs.
+    /// The bytes that one connection writes before it yields the event loop.
     private static let turnLimit = 1 << 20
 
     /// Sends what is queued, at the end of this read cycle or event-loop tick.
     func setNeedsDrain() {
-        // At the end of a read cycle, and of a call into nghttp2, all is sent anyway.
+        // The end of a read cycle, or of a call into nghttp2, drains anyway.
         guard !isInReadCycle, depth == 0 else { return }
         scheduleDrain()
     }
@@ -28,7 +28,7 @@ extension HTTP2Connection {
         if afterOthers { eventLoop.executeAfterSockets(body) } else { eventLoop.execute(body) }
     }
 
-    /// Writes all that nghttp2 has to send and the channel has room for.
+    /// Writes nghttp2's pending frames while the channel is writable.
     func drain() {
         guard let session, let context, depth == 0 else { return }
         inside {
@@ -49,7 +49,7 @@ extension HTTP2Connection {
         }
     }
 
-    /// Tells a server's delegate what the connection holds beyond what every connection does.
+    /// Reports to a server's delegate the memory that the connection holds above the baseline.
     func reportOverhead() {
         guard role == .server, let session else { return }
         // Frames that a peer does not read queue up in nghttp2, each with a stream that it ends.
@@ -64,7 +64,7 @@ extension HTTP2Connection {
         delegate?.connection(self, overheadChangedBy: change)
     }
 
-    /// Moves frames from nghttp2 to the channel; returns how many bytes.
+    /// Moves frames from nghttp2 to the channel, and returns their size in bytes.
     private func fill(_ session: OpaquePointer, _ context: ChannelHandlerContext) -> Int {
         unflushedBytes = 0
         while !isEnded, context.channel.isWritable {
@@ -88,7 +88,7 @@ extension HTTP2Connection {
         context.write(wrapOutboundOut(bytes), promise: nil)
     }
 
-    /// nghttp2 asks for one DATA frame: its header, then `length` bytes of the stream's queue.
+    /// Writes one DATA frame for nghttp2: its header, then `length` bytes of the stream's queue.
     func sendData(
         _ stream: HTTP2Stream, header: UnsafePointer<UInt8>, length: Int
     ) -> nghttp2_error? {
@@ -120,14 +120,15 @@ extension HTTP2Connection {
         return nil
     }
 
-    /// Ends the connection when nothing more can come or go on it, but lets the peer close it first: if this
-    /// end did, with bytes unread, the system would send a reset, which can overtake what was sent before.
+    /// Ends a finished connection, but lets the peer close the socket first.
+    ///
+    /// Closing first with unread input would send a TCP reset, which can overtake data sent earlier.
     private func linger() {
         guard let context else { return }
         finish(isDraining ? .local : .protocolViolation(lastComplaint ?? "a protocol error"))
         let channel = context.channel
         let eventLoop = eventLoop
-        // The FIN leaves after everything before it, which a slow peer may take its time to read.
+        // The FIN follows all pending data, which a slow peer may take long to read.
         let isSent = context.eventLoop.makePromise(of: Void.self)
         isSent.futureResult.whenComplete { _ in
             _ = eventLoop.scheduleTask(in: .seconds(1)) { channel.close(promise: nil) }

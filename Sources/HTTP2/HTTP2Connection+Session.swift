@@ -1,7 +1,7 @@
 internal import CNghttp2
 
 extension HTTP2Connection {
-    /// A new nghttp2 session that has this end's settings to send; `nil` without memory for one.
+    /// Creates an nghttp2 session with the local SETTINGS queued; returns `nil` if allocation fails.
     func makeSession() -> OpaquePointer? {
         var session: OpaquePointer?
         let owner = Unmanaged.passUnretained(self).toOpaque()

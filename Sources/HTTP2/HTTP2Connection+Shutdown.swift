@@ -1,28 +1,28 @@
 internal import CNghttp2
 internal import NIOCore
 
-/// How the connection ends: because the peer is silent, or gracefully.
+/// Keepalive timeouts and graceful shutdown.
 extension HTTP2Connection {
-    /// What was done about the peer's silence since it was last heard.
+    /// The progress of the keepalive check since the last input from the peer.
     enum Inquiry {
         case none
-        /// It has been sent a PING.
+        /// A PING was sent.
         case asked
-        /// It had all the time there is to answer.
+        /// The PING has timed out.
         case overdue
     }
 
-    /// Marks the PING that separates the two GOAWAYs of a graceful end.
+    /// The payload of the PING between the two GOAWAYs of a graceful shutdown.
     static let shutdownPing: [UInt8] = Array("goodbye!".utf8)
     private static let keepAlivePing: [UInt8] = Array("anybody?".utf8)
 
-    /// Silence after which the peer is asked whether it lives, and how long it may take to answer.
-    private var patience: (silence: Duration, answer: Duration) {
+    /// The idle time before a keepalive PING, and the timeout for its acknowledgement.
+    private var patience: (silence: Duration, ack: Duration) {
         if let silenceLimit { return (silenceLimit / 3, silenceLimit - silenceLimit / 3) }
         return (settings.keepAliveInterval, settings.keepAliveTimeout)
     }
 
-    /// Looks at the peer's silence by the limits that hold now.
+    /// Restarts the keepalive check with the current limits.
     func checkContactAnew() {
         inquiry = .none
         checkContact()
@@ -40,11 +40,11 @@ extension HTTP2Connection {
             inquiry = .asked
             nghttp2_submit_ping(session, flags(NGHTTP2_FLAG_NONE), Self.keepAlivePing)
             setNeedsDrain()
-            scheduleContactCheck(after: patience.answer)
+            scheduleContactCheck(after: patience.ack)
         case .asked:
-            // If this process has been paused, the answer may wait at the socket: it is read before the end.
+            // If this process was paused, the acknowledgement may be waiting in the socket: allow one more read.
             inquiry = .overdue
-            scheduleContactCheck(after: patience.answer / 16)
+            scheduleContactCheck(after: patience.ack / 16)
         case .overdue:
             close(.keepAliveTimeout)
         }
@@ -60,8 +60,7 @@ extension HTTP2Connection {
         }
     }
 
-    /// Gives back what only a busy connection needs, if a server's connection has carried no stream since the
-    /// last check: there may be thousands of them.
+    /// Frees the buffers of a server connection without a stream since the last check; there may be thousands of them.
     private func releaseMemoryIfIdle() {
         guard role == .server else { return }
         if streams.isEmpty, newestStreamID == newestStreamAtCheck {
@@ -74,10 +73,10 @@ extension HTTP2Connection {
         newestStreamAtCheck = newestStreamID
     }
 
-    /// Lets open streams end and refuses new ones, then closes.
+    /// Rejects new streams, waits for the open ones, then closes.
     ///
-    /// A server says GOAWAY twice: first with no last stream, so that requests on their way are
-    /// still taken; then, a round trip later, with the last one it has seen (RFC 9113, 6.8).
+    /// A server sends GOAWAY twice: first without a last stream, so that requests in flight are still accepted; then, a
+    /// round trip later, with the last stream that it has seen (RFC 9113, 6.8).
     package func shutDownGracefully() {
         eventLoop.preconditionInEventLoop()
         guard !isDraining else { return }

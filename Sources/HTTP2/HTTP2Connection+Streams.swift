@@ -1,13 +1,13 @@
 internal import CNghttp2
 
-/// The connection's streams, and what they ask of nghttp2.
+/// Stream management.
 extension HTTP2Connection {
     func insert(_ stream: HTTP2Stream) {
         stream.index = streams.count
         streams.append(stream)
     }
 
-    /// Takes the stream off the list and tells its delegate, once.
+    /// Removes the stream and notifies its delegate, once.
     func remove(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd) {
         guard !stream.isClosed else { return }
         stream.isClosed = true
@@ -26,23 +26,23 @@ extension HTTP2Connection {
         delegate?.connection(self, closed: stream)
     }
 
-    /// The id of the newest stream that a server's client has opened; ids rise.
+    /// The highest stream id that the client has opened (servers only).
     package var newestStreamID: Int32 { judge.lastStreamID }
 
-    /// Streams that may be open at once by the peer's settings.
+    /// The peer's limit on concurrent streams.
     package var maxOpenStreams: Int {
         guard let session else { return 0 }
         return Int(
             nghttp2_session_get_remote_settings(session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS))
     }
 
-    /// The id of the next stream a client opens; ids are odd, rise, and end at 2^31 - 1.
+    /// The id of a client's next stream; ids are odd, increase, and end at 2^31 - 1.
     var nextStreamID: Int32 {
         get { session.map { Int32(clamping: nghttp2_session_get_next_stream_id($0)) } ?? 0 }
         set { session.map { _ = nghttp2_session_set_next_stream_id($0, newValue) } }
     }
 
-    /// Opens a stream with a request; `nil` when the connection takes no more.
+    /// Opens a stream with a request; returns `nil` if the connection accepts no more streams.
     package func open(
         _ headers: HTTP2Headers, delegate: any HTTP2StreamDelegate
     ) -> HTTP2Stream? {
@@ -57,7 +57,7 @@ extension HTTP2Connection {
                 Unmanaged.passUnretained(stream).toOpaque())
         }
         guard id > 0 else {
-            // Stream ids are used up: a busy connection gets there within a day.
+            // Stream ids are exhausted, which a busy connection can reach within a day.
             if id == NGHTTP2_ERR_STREAM_ID_NOT_AVAILABLE.rawValue { shutDownGracefully() }
             return nil
         }
@@ -91,7 +91,7 @@ extension HTTP2Connection {
         setNeedsDrain()
     }
 
-    /// Gives the peer `count` bytes of the stream's window back.
+    /// Returns `count` bytes of the stream's flow-control window to the peer.
     func consume(_ count: Int, of stream: HTTP2Stream) {
         guard let session else { return }
         nghttp2_session_consume_stream(session, stream.id, count)

@@ -10,25 +10,25 @@ package enum HTTP2ConnectionEnd: Sendable, Equatable {
     case peer(String)
     /// The network failed; the text says how.
     case network(String)
-    /// The peer answered neither a PING nor anything else in time.
+    /// The peer sent neither a PING acknowledgement nor anything else in time.
     case keepAliveTimeout
-    /// The peer broke HTTP/2's rules.
+    /// The peer violated the HTTP/2 protocol.
     case protocolViolation(String)
 }
 
-/// What the owner of a connection hears about it, on its event loop.
+/// Receives a connection's events, on its event loop.
 package protocol HTTP2ConnectionDelegate: AnyObject {
     /// The connection can be used: a client's streams may be opened from here on.
     func connectionStarted(_ connection: HTTP2Connection)
     /// A request's headers are complete (servers only). Set the stream's delegate here.
     func connection(_ connection: HTTP2Connection, opened stream: HTTP2Stream)
-    /// The peer allows another number of streams, or will take no new ones at all.
+    /// The peer changed its stream limit, or accepts no new streams.
     func connectionCapacityChanged(_ connection: HTTP2Connection)
-    /// A stream is over, and its delegate knows.
+    /// A stream has closed, and its delegate has been notified.
     func connection(_ connection: HTTP2Connection, closed stream: HTTP2Stream)
-    /// The memory that the peer makes the connection hold beside its streams has changed by `bytes`.
+    /// The connection's memory outside its streams has changed by `bytes`.
     func connection(_ connection: HTTP2Connection, overheadChangedBy bytes: Int)
-    /// Nothing follows; every stream has been closed before.
+    /// The last event; all streams have been closed before it.
     func connectionEnded(_ connection: HTTP2Connection, _ end: HTTP2ConnectionEnd)
 }
 
@@ -36,12 +36,11 @@ extension HTTP2ConnectionDelegate {
     package func connection(_ connection: HTTP2Connection, overheadChangedBy bytes: Int) {}
 }
 
-/// One HTTP/2 connection, either end: an nghttp2 session as a channel handler.
+/// A client or server HTTP/2 connection: an nghttp2 session as a channel handler.
 ///
-/// This file has the connection's life. What it receives, what it sends, its streams, its end and what nghttp2
-/// reports are in extensions, one file each.
+/// This file has the lifecycle. Input, output, streams, shutdown and callbacks are in extensions.
 ///
-/// `@unchecked Sendable`: all state is touched on the channel's event loop only.
+/// `@unchecked Sendable`: all state is confined to the channel's event loop.
 package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = Never
@@ -56,19 +55,19 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         /// The channel is not active yet.
         case waiting
         case running(OpaquePointer)
-        /// Every stream is closed and the owner knows, but a call into nghttp2 is still on the stack: the
-        /// session is freed when that has returned.
+        /// All streams are closed and the delegate was notified; the session is freed when the current nghttp2 call
+        /// returns.
         case ending(OpaquePointer)
         /// The channel may still wait for the peer to close.
         case ended
     }
 
-    /// Whether new streams are taken.
+    /// Whether new streams are accepted.
     enum Intake {
         case open
-        /// One end has said that it takes no new streams, but not yet which one is the last.
+        /// A GOAWAY was sent or received, but this end has not sent its final one.
         case closing
-        /// This end has named the last stream that it takes.
+        /// The final GOAWAY, with the last accepted stream, was sent.
         case closed
     }
 
@@ -82,43 +81,43 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     private(set) var context: ChannelHandlerContext?
     /// How many calls into nghttp2 that may call back are on the stack.
     private(set) var depth = 0
-    /// What nghttp2 complained about last.
+    /// The most recent protocol error.
     var lastComplaint: String?
-    /// The peer's SETTINGS have come, so it does speak HTTP/2.
+    /// Whether the peer's SETTINGS have arrived, which proves that it uses HTTP/2.
     package internal(set) var hasPeerSettings = false
 
     package internal(set) var streams: [HTTP2Stream] = []
-    /// The streams whose delegates are to be told that they are writable again.
+    /// The streams whose delegates must be notified that they are writable again.
     var writableStreams: [HTTP2Stream] = []
 
-    // What is received.
+    // Input.
     var input = Input.flowing
     /// The channel wanted to read while `input` was postponed.
     var isReadWanted = false
-    /// More may come before the channel reports that it has read all there is.
+    /// Whether more input may arrive before `channelReadComplete`.
     var isInReadCycle = false
     /// The header block that is arriving; blocks are never interleaved.
     let headerBlock: HeaderBlock
     var isInHeaderBlock = false
-    /// Judge a client's frames before nghttp2 handles them.
+    /// Validates a client's frames before nghttp2 handles them.
     var judge: FrameJudge
     var scanner: FrameScanner
 
-    // What is sent.
+    // Output.
     var output = OutputBuffer()
     /// Bytes that were handed to the channel since it was last flushed, or are in `output`.
     var unflushedBytes = 0
     var isDrainScheduled = false
-    /// The overhead as the delegate knows it.
+    /// The overhead last reported to the delegate.
     var reportedOverhead = 0
 
-    // Whether the peer lives.
+    // Keepalive.
     var lastHeard: NIODeadline
     var inquiry = Inquiry.none
     var contactCheck: Scheduled<Void>?
-    /// When `contactCheck` is due: one that was cancelled in the turn in which it was due runs all the same.
+    /// When `keepAliveCheck` is due; a task that is cancelled in the iteration in which it is due still runs.
     var contactCheckTime = NIODeadline.distantFuture
-    /// Silence that ends the connection, in place of what the settings say.
+    /// The silence after which the connection is closed, overriding the keepalive settings.
     package var silenceLimit: Duration? {
         didSet { if silenceLimit != oldValue { checkContactAnew() } }
     }
@@ -126,11 +125,11 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     var contactPings: RepeatedTask?
     var firstContactPing: UInt64?
     var newestContactPing: NIODeadline?
-    /// The oldest PING of `confirmContact` that has no answer.
+    /// The oldest unacknowledged PING of `confirmContact`.
     var awaitedContactPing: NIODeadline?
-    /// When the newest PING of `confirmContact` that was answered had been sent.
+    /// The send time of the newest acknowledged PING of `confirmContact`.
     package internal(set) var lastContact: NIODeadline?
-    /// How long the peer took to answer the last two of them, the quicker one: a single slow answer may be chance.
+    /// The smaller of the last two PING round-trip times, which ignores a single outlier.
     package internal(set) var contactDelay: Duration?
     var lastContactDelay: Duration?
 
@@ -212,7 +211,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         context.fireUserInboundEventTriggered(event)
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     /// The session, while the connection runs.
     var session: OpaquePointer? {
@@ -226,7 +225,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// No new streams: one of the ends has said GOAWAY, or the connection has ended.
+    /// Whether no new streams are accepted, after a GOAWAY in either direction or the end of the connection.
     package var isDraining: Bool { intake != .open || isEnded }
 
     private func start() {
@@ -251,7 +250,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         context?.close(promise: nil)
     }
 
-    /// Tells everyone that the connection is over, once.
+    /// Closes all streams and notifies the delegate, once.
     func finish(_ end: HTTP2ConnectionEnd) {
         switch life {
         case .waiting: life = .ended
@@ -284,8 +283,8 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// Makes nghttp2 forget a stream of ours: it may hold its own side of the stream a little longer, even
-    /// after the connection's end.
+    /// Clears nghttp2's pointer to a stream, since nghttp2 may keep its own stream state longer, even after the
+    /// connection ends.
     func forget(_ stream: HTTP2Stream) {
         switch life {
         case .waiting, .ended: break
@@ -294,10 +293,10 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// Runs `body`, from which nghttp2 may call back; afterwards does what could not be done inside.
+    /// Runs `body`, from which nghttp2 may call back, then performs the work that the callbacks deferred.
     func inside<Result>(_ body: () -> Result) -> Result {
         depth += 1
-        // Whatever is called back may drop the last reference to this connection.
+        // A callback may drop the last reference to this connection.
         let result = withExtendedLifetime(self) { body() }
         depth -= 1
         guard depth == 0 else { return result }

@@ -1,7 +1,7 @@
 internal import CNghttp2
 
 extension HTTP2Headers {
-    /// Lends the fields in the form nghttp2 takes; it copies what it needs before `body` returns.
+    /// Calls `body` with the fields in nghttp2's format; the pointers are valid only during the call.
     func withFields<Result>(
         _ body: (UnsafePointer<nghttp2_nv>?, Int) -> Result
     ) -> Result {

@@ -1,4 +1,4 @@
-/// A list of header fields, received or to be sent, kept in one run of bytes.
+/// A list of header fields, stored in one contiguous buffer.
 package struct HTTP2Headers: Sendable, Hashable {
     /// Where one field lies in `bytes`: the name, then its value.
     struct Field: Sendable, Hashable {
@@ -26,7 +26,7 @@ package struct HTTP2Headers: Sendable, Hashable {
 
     package var count: Int { fields.count }
 
-    /// The size that limits are about: every name and value, and 32 bytes a field (RFC 9113, 6.5.2).
+    /// The header list size: all names and values, plus 32 bytes per field (RFC 9113, 6.5.2).
     package var listBytes: Int { bytes.count + 32 * fields.count }
 
     package mutating func reserve(fields fieldCount: Int, bytes byteCount: Int) {
@@ -34,10 +34,10 @@ package struct HTTP2Headers: Sendable, Hashable {
         bytes.reserveCapacity(byteCount)
     }
 
-    /// Appends a field; `name` is in lower case.
+    /// Appends a field; `name` must be in lower case.
     ///
-    /// - Parameter isIndexed: false for a value that differs from call to call: in the peer's compression
-    ///   table it would only take the place of values that are sent again.
+    /// - Parameter isIndexed: `false` for a value that differs per request, which would only evict useful HPACK
+    ///   entries.
     package mutating func add(_ name: String, _ value: String, isIndexed: Bool = true) {
         let start = bytes.count
         bytes.append(contentsOf: name.utf8)

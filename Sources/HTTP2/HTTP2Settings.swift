@@ -1,4 +1,4 @@
-/// What one end of a connection allows its peer, and how long it waits for it.
+/// The limits and timeouts that one end of a connection applies to its peer.
 package struct HTTP2Settings: Sendable, Hashable {
     /// The largest frame we accept, in bytes: 16 KiB to 16 MiB - 1.
     package var maxFrameSize = 1 << 20
@@ -6,15 +6,15 @@ package struct HTTP2Settings: Sendable, Hashable {
     package var streamWindow = 4 << 20
     /// Bytes a peer may send on all streams before they are consumed.
     package var connectionWindow = 16 << 20
-    /// The largest header list, counted as HTTP/2 does: 32 bytes a field on top of its characters.
+    /// The maximum header list size, including 32 bytes per field.
     package var maxHeaderListBytes = 16 << 10
     /// Streams a peer may have open at once.
     package var maxConcurrentStreams = 1000
-    /// A stream with this many bytes queued for sending is not writable until half of them left.
+    /// A stream with this many bytes queued is unwritable until half of them are sent.
     package var maxQueuedBytes = 1 << 20
-    /// Silence after which a PING asks whether the peer is alive.
+    /// The idle time after which a keepalive PING is sent.
     package var keepAliveInterval: Duration = .seconds(10)
-    /// Silence after that PING which ends the connection.
+    /// The further silence after which the connection is closed.
     package var keepAliveTimeout: Duration = .seconds(5)
 
     package init() {}

@@ -1,9 +1,9 @@
 internal import CNghttp2
 package import NIOCore
 
-/// Why a stream is over.
+/// Why a stream closed.
 package enum HTTP2StreamEnd: Sendable, Equatable {
-    /// Both sides sent all they had.
+    /// Both sides ended the stream normally.
     case complete
     /// One side has reset it, with this HTTP/2 error code.
     case reset(HTTP2ErrorCode)
@@ -29,7 +29,7 @@ package struct HTTP2ErrorCode: RawRepresentable, Sendable, Hashable {
     package static let enhanceYourCalm = HTTP2ErrorCode(rawValue: 0xb)
 }
 
-/// What the owner of a stream hears about it, on the connection's event loop.
+/// Receives a stream's events, on the connection's event loop.
 package protocol HTTP2StreamDelegate: AnyObject {
     /// A response's headers, or trailers, are complete in `stream.headers`.
     func streamReceivedHeaders(_ stream: HTTP2Stream)
@@ -40,7 +40,7 @@ package protocol HTTP2StreamDelegate: AnyObject {
     func streamReceivedEnd(_ stream: HTTP2Stream)
     /// `isWritable` is true again.
     func streamBecameWritable(_ stream: HTTP2Stream)
-    /// The stream is over; nothing is called after this.
+    /// The stream has closed; this is the last event.
     func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd)
 }
 
@@ -48,20 +48,20 @@ package protocol HTTP2StreamDelegate: AnyObject {
 ///
 /// `@unchecked Sendable`: lives on its connection's event loop and is used only there.
 package final class HTTP2Stream: @unchecked Sendable {
-    /// Up to 8 bytes that precede a piece on the wire, held here to spare them a buffer.
+    /// A queued buffer, with an inline prefix of up to 8 bytes that needs no allocation.
     struct Piece {
         var head: UInt64 = 0
         var headCount = 0
         var body: ByteBuffer
-        /// Released when the piece has been handed to the channel, or dropped.
+        /// Released when the chunk has been passed to the channel, or dropped.
         var owner: AnyObject?
 
         var count: Int { headCount + body.readableBytes }
     }
 
     package internal(set) var id: Int32
-    /// Released when the stream is closed. (A weak or unowned reference would make every count of
-    /// references to the connection a slow one.)
+    /// Released when the stream is closed; a weak or unowned reference would slow all reference counting of the
+    /// connection.
     package internal(set) var connection: HTTP2Connection?
     /// Released when the stream is closed.
     package var delegate: (any HTTP2StreamDelegate)?
@@ -77,7 +77,7 @@ package final class HTTP2Stream: @unchecked Sendable {
     /// A client's request has left for the peer, at least in part.
     package internal(set) var isRequestSent = false
 
-    /// Where the stream stands in its connection's list.
+    /// The stream's position in its connection's list.
     var index = 0
     var pieces: [Piece] = []
     var firstPiece = 0
@@ -96,9 +96,7 @@ package final class HTTP2Stream: @unchecked Sendable {
         self.connection = connection
     }
 
-    /// Queued bytes are below the limit.
-    ///
-    /// Once false, the delegate is told when it is true again.
+    /// Whether the queued bytes are below the limit; after `false`, the delegate is notified when they are again.
     package var isWritable: Bool {
         guard let connection else { return false }
         if queuedBytes < connection.settings.maxQueuedBytes { return true }
@@ -114,9 +112,9 @@ package final class HTTP2Stream: @unchecked Sendable {
         connection.submitResponse(self, list, endStream: endStream)
     }
 
-    /// Queues `head`, its first `headCount` bytes in memory order, then `buffers`, none of them copied.
+    /// Queues the first `headCount` bytes of `head`, in memory order, then `buffers`, without copying.
     ///
-    /// - Parameter owner: kept until all of it is with the channel, or the stream is over.
+    /// - Parameter owner: retained until all of it is passed to the channel, or the stream closes.
     package func send(
         head: UInt64 = 0, headCount: Int = 0, _ buffers: [ByteBuffer],
         holding owner: AnyObject? = nil
@@ -160,9 +158,9 @@ package final class HTTP2Stream: @unchecked Sendable {
         reset(.refusedStream)
     }
 
-    /// Gives the peer `count` bytes of this stream's window back.
+    /// Returns `count` bytes of the stream's flow-control window to the peer.
     ///
-    /// The connection's window is returned apart, by `HTTP2Connection.consume`.
+    /// The connection's window is returned separately, by `HTTP2Connection.consume`.
     package func consume(_ count: Int) {
         let count = min(count, unconsumedBytes)
         guard count > 0, let connection else { return }
@@ -180,9 +178,9 @@ package final class HTTP2Stream: @unchecked Sendable {
         }
     }
 
-    /// Hands the next `count` queued bytes to `take`, a run at a time.
+    /// Passes the next `count` queued bytes to `take`, one chunk at a time.
     ///
-    /// - Parameter take: the inline bytes (with their count), and the body slice that follows them.
+    /// - Parameter take: receives the inline bytes, their count, and the body slice that follows them.
     func dequeue(_ count: Int, _ take: (UInt64, Int, ByteBuffer?) -> Void) {
         var rest = count
         queuedBytes -= count

@@ -1,22 +1,21 @@
-/// Gathers the fields of the header block that is arriving, in memory that is kept for the next.
+/// Collects the fields of an incoming header block, in memory that is reused for the next.
 ///
-/// Fields come one by one in a callback each, so this is plain memory rather than arrays, whose checks
-/// would cost more than the copying. Bounds are checked here: nothing is kept beyond the limit.
+/// Fields arrive one per callback, so this uses raw memory: the checks of arrays would cost more than the copying.
+/// `add` checks the bounds, and stores nothing beyond the limit.
 final class HeaderBlock {
     private let limit: Int
     private var bytes: UnsafeMutableRawPointer?
     private var fields: UnsafeMutablePointer<HTTP2Headers.Field>?
     private var byteCount = 0
     private var fieldCount = 0
-    /// Fields were left out, since the list would have been larger than the limit.
+    /// Whether fields were dropped because the list exceeded the limit.
     private(set) var isTooLong = false
-    /// The list's size with what was left out.
+    /// The list's size, including dropped fields.
     private var totalSize = 0
-    /// The list is so much larger than the limit that it is no mistake but an attack: a few compressed bytes
-    /// can stand for many kilobytes.
+    /// Whether the list is so far above the limit that it is an attack: a few HPACK bytes can expand to many kilobytes.
     var isExcessive: Bool { totalSize > 4 * limit + 16_384 }
 
-    /// - Parameter limit: of the list's size as HTTP/2 counts it, so a field takes 32 of it at least.
+    /// - Parameter limit: the maximum header list size, in which each field counts at least 32 bytes.
     init(limit: Int) {
         self.limit = max(0, limit)
     }
@@ -25,7 +24,7 @@ final class HeaderBlock {
         free()
     }
 
-    /// Gives the memory back until the next block; between blocks only.
+    /// Frees the memory until the next block; call only between blocks.
     func free() {
         bytes?.deallocate()
         fields?.deallocate()

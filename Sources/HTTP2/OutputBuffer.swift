@@ -1,9 +1,9 @@
 internal import NIOCore
 
-/// Frames on their way to the channel, gathered so that many small ones are one write.
+/// Coalesces small outgoing frames into one write.
 struct OutputBuffer {
     private var bytes = ByteBuffer()
-    /// The channel has these bytes, and may still refer to them: what comes next starts anew.
+    /// Whether `bytes` were passed to the channel, so that the next append starts a new buffer.
     private var isHandedOver = false
 
     /// Bytes that the channel does not have yet.
@@ -24,18 +24,17 @@ struct OutputBuffer {
     private mutating func prepare() {
         guard isHandedOver else { return }
         isHandedOver = false
-        // Keeps the memory if the channel has let go of it by now.
+        // Reuses the storage if the channel has released it.
         bytes.clear(minimumCapacity: 4096)
     }
 
-    /// What the channel does not have yet, for the channel; `nil` if there is nothing.
+    /// Returns the pending bytes for the channel; `nil` if there are none.
     mutating func handOver() -> ByteBuffer? {
         guard count > 0 else { return nil }
         isHandedOver = true
         return bytes
     }
 
-    /// Gives the memory back.
     mutating func free() {
         bytes = ByteBuffer()
         isHandedOver = false

@@ -1,10 +1,9 @@
 internal import CNghttp2
 internal import Essentials
 
-/// The functions nghttp2 calls, and its options; made once and shared by all sessions.
+/// The nghttp2 callback table and options, shared by all sessions.
 ///
-/// `nonisolated(unsafe)`: written before first use, never changed and never freed; nghttp2 copies
-/// from them when it makes a session.
+/// `nonisolated(unsafe)`: initialized once, never changed or freed; nghttp2 copies them when it creates a session.
 enum SessionCallbacks {
     nonisolated(unsafe) static let table: OpaquePointer? = makeTable()
     nonisolated(unsafe) static let options: OpaquePointer? = makeOptions()
@@ -22,7 +21,7 @@ enum SessionCallbacks {
         }
     }
 
-    /// nghttp2 knows a stream only while the connection's list holds it.
+    /// Returns the stream with this id; nghttp2 has its pointer only while the connection's list retains it.
     static func stream(_ session: OpaquePointer, _ id: Int32) -> HTTP2Stream? {
         guard let pointer = nghttp2_session_get_stream_user_data(session, id) else { return nil }
         return Unmanaged<HTTP2Stream>.fromOpaque(pointer).takeUnretainedValue()
@@ -34,7 +33,7 @@ enum SessionCallbacks {
         // Windows are returned by `consume`, as the bytes are used.
         nghttp2_option_set_no_auto_window_update(options, 1)
         nghttp2_option_set_no_closed_streams(options, 1)
-        // Far above nghttp2's default, because a client may give up thousands of waiting fetches at once.
+        // Far above nghttp2's default, because a client may cancel thousands of pending fetches at once.
         nghttp2_option_set_stream_reset_rate_limit(options, 10_000, 1_000)
         return options
     }
@@ -96,7 +95,7 @@ enum SessionCallbacks {
         }
         nghttp2_session_callbacks_set_data_source_read_length_callback(table) {
             _, _, _, connectionWindow, streamWindow, maxFrameSize, _ in
-            // As large as the peer allows: large frames keep the cost a byte low.
+            // As large as the peer allows, to keep the cost per byte low.
             max(1, min(Int(connectionWindow), Int(streamWindow), Int(maxFrameSize)))
         }
         nghttp2_session_callbacks_set_send_data_callback(table) {
@@ -118,12 +117,12 @@ enum SessionCallbacks {
     }
 }
 
-/// Lends the connection that a session was made with, which is on the stack below: `HTTP2Connection`
-/// keeps itself alive through `inside`, so no reference needs to be counted here.
+/// Calls `body` with a session's connection, without retaining it: `withCallbacks` keeps it alive further down the
+/// stack.
 private func withConnection<Result>(
     _ owner: UnsafeMutableRawPointer?, _ body: (HTTP2Connection) -> Result
 ) -> Result {
-    invariant(owner != nil, "nghttp2 lost the pointer its session was made with")
+    invariant(owner != nil, "nghttp2 called back without the session's user data")
     return Unmanaged<HTTP2Connection>.fromOpaque(owner.unsafelyUnwrapped)
         ._withUnsafeGuaranteedRef(body)
 }

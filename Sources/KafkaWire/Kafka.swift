@@ -1,9 +1,9 @@
 package import Essentials
 
-/// What clients and brokers say to each other in Kafka's protocol: a type for each API, and within it the
-/// `Request` and the `Response` with the fields of all versions.
+/// The messages of the Kafka protocol: one type per API, whose `Request` and `Response` have the fields of all
+/// versions.
 ///
-/// They are made from `Protocols/kafka/messages.txt`.
+/// They are generated from `Protocols/kafka/messages.txt`.
 package enum Kafka {}
 
 /// One kind of request and its response.
@@ -11,29 +11,29 @@ package protocol KafkaAPI: Sendable {
     associatedtype Request: KafkaStruct
     associatedtype Response: KafkaStruct
 
-    /// The number by which requests name the API.
+    /// The API key.
     static var key: Int16 { get }
     /// The versions that can be read and written.
     static var versions: ClosedRange<Int16> { get }
-    /// From this version on, lengths are short and every struct ends with tagged fields (KIP-482).
+    /// The first version with compact lengths and tagged fields (KIP-482).
     static var firstFlexibleVersion: Int16 { get }
 }
 
-/// A message, or a part of one.
+/// A message, or a nested struct.
 ///
-/// A field that is not in the version that is read has its default, and is left out where that is written.
+/// A field that a version lacks is read as its default, and is not written.
 package protocol KafkaStruct: Sendable, Equatable {
     init(from reader: inout KafkaReader) throws(KafkaWireError)
     func write(to writer: inout KafkaWriter)
 }
 
-/// Why bytes are not the message that they should be.
+/// An error in decoding a message.
 package enum KafkaWireError: Error, Equatable {
-    /// They end before the message does, or a length within it says so.
+    /// The input ends before the message does, or a length exceeds the input.
     case truncated
     /// A length is below -1, or a number longer than its type.
     case malformedNumber
-    /// Nothing stands where something has to be.
+    /// A non-nullable field is null.
     case unexpectedNull
     /// The request exceeds a limit.
     case refused(RequestCost.Refusal)

@@ -1,13 +1,12 @@
 internal import Essentials
 package import NIOCore
 
-/// What every request begins with, whatever its API and version.
+/// The header fields common to all requests.
 package struct KafkaRequestHeader: Sendable, Equatable {
     package var apiKey: Int16
     package var version: Int16
-    /// The response has the same.
+    /// Echoed in the response.
     package var correlationID: Int32
-    /// The name that the client gives itself.
     package var clientID: String?
 
     package init(apiKey: Int16, version: Int16, correlationID: Int32, clientID: String?) {
@@ -17,9 +16,9 @@ package struct KafkaRequestHeader: Sendable, Equatable {
         self.clientID = clientID
     }
 
-    /// Reads the header, and leaves in `frame` what follows it.
+    /// Reads the header, and leaves the rest in `frame`.
     ///
-    /// - Parameter frame: a request without the length that stands before it.
+    /// - Parameter frame: a request without its length prefix.
     package init(from frame: inout ByteBuffer) throws(KafkaWireError) {
         guard let apiKey = frame.readInteger(as: Int16.self),
             let version = frame.readInteger(as: Int16.self),
@@ -40,9 +39,9 @@ package struct KafkaRequestHeader: Sendable, Equatable {
 extension KafkaAPI {
     private static func isFlexible(_ version: Int16) -> Bool { version >= firstFlexibleVersion }
 
-    /// Whether the header of a response ends with tagged fields.
+    /// Returns whether the response header ends with tagged fields.
     ///
-    /// That of ApiVersions never does, since its client does not yet know what the broker can read and write.
+    /// That of ApiVersions never does, since the client does not know the broker's versions yet.
     private static func hasFlexibleResponseHeader(_ version: Int16) -> Bool {
         isFlexible(version) && key != Kafka.ApiVersions.key
     }
@@ -62,10 +61,10 @@ extension KafkaAPI {
         return try request(from: &reader)
     }
 
-    /// Reads a request for its handler, with placeholders for the names that no topic can have.
+    /// Reads a request for its handler, with placeholders for invalid topic names.
     ///
-    /// - Parameter charge: counts bytes against the memory budget; see `RequestCost`.
-    /// - Returns: the request, the placeholders to pass to `frame`, and the memory that handling it takes.
+    /// - Parameter charge: charges bytes to the memory budget; see `RequestCost`.
+    /// - Returns: the request, the placeholders to pass to `frame`, and the memory needed to handle it.
     package static func request(
         from body: ByteBuffer, version: Int16, charge: @escaping (Int) -> Bool
     ) throws(KafkaWireError) -> (request: Request, placeholders: TopicPlaceholders, bytes: Int) {
@@ -78,14 +77,14 @@ extension KafkaAPI {
     }
 
     private static func request(from reader: inout KafkaReader) throws(KafkaWireError) -> Request {
-        // They belong to the header, which does not know which versions have them.
+        // These tagged fields belong to the header, whose parser does not know which versions are flexible.
         try reader.skipTaggedFields()
         return try Request(from: &reader)
     }
 
-    /// The frame of a response, in the order in which it is to be sent.
+    /// Encodes a response frame as buffers to send in order.
     ///
-    /// - Parameter version: that of the request.
+    /// - Parameter version: the request's version.
     package static func frame(
         _ response: Response, version: Int16, correlationID: Int32,
         restoring placeholders: TopicPlaceholders = TopicPlaceholders()
@@ -100,7 +99,7 @@ extension KafkaAPI {
 
     // MARK: For clients
 
-    /// The frame of a request, in the order in which it is to be sent.
+    /// Encodes a request frame as buffers to send in order.
     package static func frame(
         _ request: Request, version: Int16, correlationID: Int32, clientID: String?
     ) -> [ByteBuffer] {
@@ -118,7 +117,7 @@ extension KafkaAPI {
 
     /// Reads a response.
     ///
-    /// - Parameter frame: without the length that stands before it.
+    /// - Parameter frame: the response without its length prefix.
     package static func response(
         from frame: ByteBuffer, version: Int16
     ) throws(KafkaWireError) -> (correlationID: Int32, response: Response) {

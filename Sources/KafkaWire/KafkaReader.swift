@@ -1,11 +1,11 @@
 package import Essentials
 package import NIOCore
 
-/// Reads one message of Kafka's protocol, field by field.
+/// Reads one message of the Kafka protocol, field by field.
 ///
-/// The bytes come from anyone. A length counts only as far as bytes are there, and memory is taken for what has been
-/// read, not for what is announced. Bytes that follow the last field are left alone, as Kafka does: librdkafka
-/// sends three of them when it asks for all topics.
+/// The input is untrusted: lengths are checked against the remaining bytes, and memory is allocated for what was read,
+/// not for what is announced. Trailing bytes are ignored, as in Kafka: librdkafka sends three when it requests all
+/// topics.
 package struct KafkaReader {
     package let version: Int16
     private let isFlexible: Bool
@@ -62,15 +62,15 @@ package struct KafkaReader {
         return placeholders?.substitute(name) ?? name
     }
 
-    /// A part of the buffer that the message was received in, and not a copy.
+    /// Returns a slice of the receive buffer, without copying.
     package mutating func bytes() throws(KafkaWireError) -> ByteBuffer {
         guard let value = try nullableRecords() else { throw .unexpectedNull }
-        // Handlers copy them, unlike records.
+        // Charged, because handlers copy these bytes, unlike records.
         try count { cost throws(RequestCost.Refusal) in try cost.add(bytes: value.readableBytes) }
         return value
     }
 
-    /// Record batches: a part of the buffer that the message was received in, and not a copy.
+    /// Returns record batches as a slice of the receive buffer, without copying.
     package mutating func nullableRecords() throws(KafkaWireError) -> ByteBuffer? {
         guard let length = try length(Int32.self) else { return nil }
         guard let value = buffer.readSlice(length: length) else { throw .truncated }
@@ -127,7 +127,7 @@ package struct KafkaReader {
         guard count <= buffer.readableBytes / MemoryLayout<Element>.size else { throw .truncated }
         try self.count { cost throws(RequestCost.Refusal) in
             guard Element.bitWidth == 8 else { return try cost.add(integers: count) }
-            // Single bytes are types, which get no result of their own.
+            // Single-byte elements are type codes, which get no result of their own.
             try cost.add(fields: count)
             try cost.add(bytes: count)
         }
@@ -139,6 +139,7 @@ package struct KafkaReader {
 
     private mutating func elementCount() throws(KafkaWireError) -> Int? {
         guard let count = try length(Int32.self) else { return nil }
+        // X3: no request is decoded without limits. The list is counted and charged before it is allocated.
         try self.count { cost throws(RequestCost.Refusal) in try cost.add(elements: count) }
         return count
     }
@@ -169,7 +170,7 @@ package struct KafkaReader {
         return TaggedFields(left: count, end: buffer.readerIndex)
     }
 
-    /// Goes to the value of the next tagged field, past what was not read of the last one.
+    /// Advances to the value of the next tagged field, skipping the unread part of the previous one.
     ///
     /// - Returns: its tag, or `nil` after the last one.
     package mutating func next(_ fields: inout TaggedFields) throws(KafkaWireError) -> Int? {
@@ -193,9 +194,9 @@ package struct KafkaReader {
 
     // MARK: Lengths
 
-    /// The length of a string, of bytes or of a list, none of which is longer than the bytes that are left.
+    /// Reads the length of a string, bytes or a list, and checks it against the remaining input.
     ///
-    /// - Parameter type: how versions that are not flexible write it.
+    /// - Parameter type: the encoding in non-flexible versions.
     /// - Returns: `nil` for null.
     private mutating func length<Length: FixedWidthInteger>(
         _ type: Length.Type

@@ -5,13 +5,13 @@ package import NIOCore
 ///
 /// Record batches are not copied: the frame is a list of buffers, some of which are the batches as they were read.
 package struct KafkaWriter {
-    /// Batches that go between two bytes of `buffer`.
+    /// Record batches to splice in at `index` of `buffer`.
     private struct Insertion {
         var index: Int
         var records: ByteBuffer
     }
 
-    /// Fewer bytes are copied, which costs less than a buffer of their own.
+    /// Smaller records are copied, which is cheaper than a separate buffer.
     private static let leastInsertion = 1024
 
     package let version: Int16
@@ -26,13 +26,13 @@ package struct KafkaWriter {
         self.version = version
         self.isFlexible = isFlexible
         buffer = ByteBufferAllocator().buffer(capacity: 256)
-        // The place of the length.
+        // A placeholder for the length.
         buffer.writeInteger(Int32(0))
     }
 
-    /// The frame, in the order in which it is to be sent.
+    /// Returns the frame as buffers to send in order.
     ///
-    /// One of more than 2 GiB is none: its length has no room.
+    /// A frame above 2 GiB is invalid, because its length does not fit.
     package consuming func finish() -> [ByteBuffer] {
         let inserted = insertions.reduce(0) { $0 + $1.records.readableBytes }
         buffer.setInteger(Int32(clamping: buffer.readableBytes - 4 + inserted), at: 0)
@@ -71,7 +71,7 @@ package struct KafkaWriter {
         nullableString(isAdmitted ? value : nil)
     }
 
-    /// Versions that are not flexible take no more than 32,767 bytes, so that the rest of a longer text is left out.
+    /// Writes a string, truncated to 32,767 bytes in non-flexible versions.
     package mutating func nullableString(_ value: String?) {
         guard let value else { return length(nil, Int16.self) }
         let count = value.utf8.count
@@ -144,7 +144,7 @@ package struct KafkaWriter {
         return buffer.writerIndex
     }
 
-    /// Puts the length of the value before it.
+    /// Inserts the value's length before it.
     package mutating func endTaggedField(_ start: Int) {
         let value = buffer.getBytes(at: start, length: buffer.writerIndex - start) ?? []
         buffer.moveWriterIndex(to: start)
@@ -156,7 +156,7 @@ package struct KafkaWriter {
 
     /// - Parameters:
     ///   - length: `nil` for null.
-    ///   - type: how versions that are not flexible write it.
+    ///   - type: the encoding in non-flexible versions.
     private mutating func length<Length: FixedWidthInteger>(_ length: Int?, _ type: Length.Type) {
         if isFlexible {
             unsignedVarint((length ?? -1) + 1)

@@ -1,8 +1,8 @@
-/// Short substitutes for the names in a request that no topic can have (X4).
+/// Short substitutes for invalid topic names in a request (X4: no long name is hashed for each list element).
 ///
-/// A topic's name is hashed, authorized and quoted once for each of its partitions in the request. So that this is cheap,
-/// handlers get a placeholder for a name that is too long or not ASCII. No topic has that name either, so the client gets
-/// the same error codes, as it does from Kafka, and the response has the original name again.
+/// A topic name is hashed, authorized and quoted once per partition in the request. To keep that cheap, handlers get a
+/// placeholder for a name that is too long or not ASCII. The placeholder is invalid too, so the client gets the same
+/// error codes as from Kafka, and the response has the original name.
 package struct TopicPlaceholders: Sendable {
     private static let maxNameBytes = 249
     private static let keptBytes = 64

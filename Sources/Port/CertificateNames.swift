@@ -21,7 +21,7 @@ struct CertificateNames {
     private var hostNames: [[UInt8]] = []
     private var addresses: [[UInt8]] = []
 
-    /// Reads a certificate in DER; a name that can't be read is missing, and matches nothing.
+    /// Parses a DER certificate; a malformed name is omitted and matches nothing.
     init(certificate: [UInt8]) {
         // After the optional version: serial number, algorithm, issuer, validity, subject, key.
         let all = DERValue.values(in: certificate[...]).first?.children.first?.children ?? []
@@ -114,11 +114,11 @@ struct CertificateNames {
 /// One value in DER (X.690).
 private struct DERValue {
     var tag: UInt8
-    /// With its tag and length.
+    /// The whole encoding, including tag and length.
     var encoded: ArraySlice<UInt8>
     var content: ArraySlice<UInt8>
 
-    /// The values that follow each other in `bytes`, up to the first that is malformed.
+    /// Parses consecutive values, stopping at the first malformed one.
     static func values(in bytes: ArraySlice<UInt8>) -> [DERValue] {
         var (values, rest) = ([DERValue](), bytes)
         while let tag = rest.first, let first = rest.dropFirst().first, first <= 0x83 {

@@ -1,22 +1,20 @@
 package import NIOCore
 
-/// One protocol that clients may speak to a port: recognizes its clients by their first bytes, and serves them.
+/// Detects and serves one protocol on a shared port.
 ///
-/// A port tries its doors in the order in which it was given them. A new protocol is a new door; neither the
-/// port nor other doors know of it.
+/// A listener tries its handlers in the order given. To add a protocol, add a handler; no other type needs to change.
 package protocol Door: Sendable {
-    /// Whether `start` is how clients of this protocol begin.
+    /// Returns whether `start` is the beginning of this protocol.
     ///
-    /// - Parameter start: everything that has been received on the connection; never empty.
+    /// - Parameter start: all bytes received on the connection so far; never empty.
     func recognizes(_ start: ByteBufferView) -> Recognition
 
-    /// Adds the protocol's handlers to the end of the channel's pipeline.
+    /// Appends the protocol's channel handlers to the pipeline; they receive the input from its first byte.
     ///
-    /// They get all that has been received, from the first byte. Called on the channel's event loop; the
-    /// connection is closed if this throws.
+    /// Called on the channel's event loop. The connection is closed if this throws.
     func admit(_ connection: PortConnection) throws -> Admission
 
-    /// Reports a connection that is closed because neither this door nor another has recognized it.
+    /// Called when a connection is closed because no handler recognized its protocol.
     func reportUnrecognized(_ connection: PortConnection)
 }
 
@@ -24,25 +22,23 @@ extension Door {
     package func reportUnrecognized(_ connection: PortConnection) {}
 }
 
-/// What has become of a connection that a door was given.
+/// The result of passing a connection to a protocol handler.
 package enum Admission {
-    /// The door serves it.
+    /// The handler serves the connection.
     case served(any ServedConnection)
-    /// The door has only unwrapped it, as TLS does: what its handlers pass on is a connection of another
-    /// protocol, which the port looks at in turn.
+    /// The handler only removed a layer, such as TLS; protocol detection runs again on the inner bytes.
     case unwrapped
 }
 
-/// What a port asks of a connection that a door serves, so that it can close the right ones without knowing
-/// their protocol; called on the connection's event loop.
+/// The protocol-independent interface by which a listener manages a connection, on the connection's event loop.
 package protocol ServedConnection: AnyObject {
-    /// A request is under way.
+    /// Whether a request is in flight.
     var isBusy: Bool { get }
-    /// Has changed if there was a request since it was last read.
+    /// A value that changes with every new request.
     var requestMark: Int { get }
-    /// Takes no new requests, lets those that are under way end, then closes the connection.
+    /// Rejects new requests, waits for those in flight, then closes the connection.
     func shutDownGracefully()
-    /// Has the client go on with a new connection, if its protocol can ask for that without failing a request.
+    /// Asks the client to reconnect, if the protocol can do so without failing a request.
     func renew()
 }
 

@@ -2,11 +2,10 @@ internal import Essentials
 internal import Logging
 internal import NIOCore
 
-/// Keeps what a connection receives until it is clear which protocol its client speaks, then hands the
-/// connection to that protocol's door and leaves the pipeline.
+/// Buffers a connection's input until its protocol is detected, then passes it to the protocol handler and leaves the
+/// pipeline.
 ///
-/// States: *waiting* for the bytes that tell; *refused*, when the client has its answer and is given a moment
-/// to read it; *handed over*.
+/// States: *waiting* for enough bytes; *refused*, while the client reads the rejection; *handed over*.
 final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -26,7 +25,7 @@ final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
     /// Closes a connection that stays too long in one state.
     private var timer: Scheduled<Void>?
 
-    /// - Parameter timeout: how long the client may take to say what it speaks.
+    /// - Parameter timeout: how long the client may take to send enough bytes for detection.
     init(
         _ connection: PortConnection, reception: Reception, timeout: Duration, logger: Logger
     ) {
@@ -41,7 +40,7 @@ final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
         let connection = connection
         timer = context.eventLoop.scheduleTask(in: TimeAmount(timeout)) {
             logger.debug(
-                "closed a connection that did not say what it speaks",
+                "closed a connection: protocol detection timed out",
                 metadata: ["peer": "\(connection.caller.address)"])
             connection.channel.close(promise: nil)
         }
@@ -59,7 +58,7 @@ final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // What comes after a refusal is read only to be dropped.
+        // Input after a rejection is discarded.
         guard case .waiting(var received) = state else { return }
         var buffer = unwrapInboundIn(data)
         received.writeBuffer(&buffer)
@@ -87,7 +86,7 @@ final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
             try connection.enter(door)
         } catch {
             logger.warning(
-                "closed a connection that could not be served",
+                "closed a connection: its protocol handler could not be set up",
                 metadata: ["peer": "\(connection.caller.address)", "reason": "\(error)"])
             context.close(promise: nil)
             return
@@ -96,12 +95,13 @@ final class FirstBytesHandler: ChannelInboundHandler, RemovableChannelHandler {
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 
-    /// Answers, then waits for the client to close: if the port closed first, with bytes unread, the system
-    /// would send a reset, which can overtake the answer.
+    /// Sends the rejection and waits for the client to close.
+    ///
+    /// Closing first with unread input would send a TCP reset, which can overtake the response.
     private func refuse(_ refusal: Refusal, _ context: ChannelHandlerContext) {
         state = .refused
         logger.debug(
-            "refused a connection that speaks \(refusal.clientProtocol)",
+            "rejected a connection with an unsupported protocol: \(refusal.clientProtocol)",
             metadata: ["peer": "\(connection.caller.address)"])
         for door in reception.doors { door.reportUnrecognized(connection) }
         guard let answer = refusal.answer else {

@@ -2,14 +2,15 @@ internal import NIOCore
 internal import NIOSSL
 internal import NIOTLS
 
-/// Verifies a server's name, and reports once how a TLS handshake has ended.
+/// Verifies the server's host name, and reports the result of the TLS handshake once.
 final class HandshakeWatch: ChannelInboundHandler {
     typealias InboundIn = NIOAny
 
     let tls: NIOSSLHandler
-    /// The host that the peer's certificate has to be for; `nil` if the peer is a client.
+    /// The host that the peer's certificate must match; `nil` if the peer is a client.
     var host: String?
-    /// Called once, also for an alert just after the handshake: in TLS 1.3 that is how a client's certificate is refused.
+    /// Called at most once, also for an alert just after the handshake, which is how TLS 1.3 rejects a client
+    /// certificate.
     var onFailure: ((HandshakeFailure) -> Void)?
     private var completion: ((Result<String?, HandshakeFailure>) -> Void)?
     private var isVerified = false
@@ -40,8 +41,8 @@ final class HandshakeWatch: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if !isVerified || error is BoringSSLError { fail(HandshakeFailure(error)) }
-        // A process that dies closes its socket without a farewell. That has to look like the end of the peer, by
-        // which a member leaves its group at once, and not like a failure of the network.
+        // A crashed process closes its socket without close_notify. That must count as a close by the peer, so that a
+        // group member leaves at once, and not as a network failure.
         if case .uncleanShutdown? = error as? NIOSSLError { return }
         context.fireErrorCaught(error)
     }
@@ -56,21 +57,21 @@ final class HandshakeWatch: ChannelInboundHandler {
     }
 }
 
-/// Why a handshake has failed, in words about the peer that say what to check.
+/// The reason for a failed TLS handshake, describing the peer and what to check.
 package struct HandshakeFailure: Error, CustomStringConvertible {
-    /// By BoringSSL's name of the error, or of the alert that the peer has sent.
+    /// Descriptions by BoringSSL's name for the error or for the peer's alert.
     private static let reasons = [
         (
             "CERTIFICATE_VERIFY_FAILED",
-            "its certificate has expired, or is not signed by an authority that is trusted here (--ca, ssl.ca.location)"
+            "its certificate has expired, or is not signed by a trusted CA (--ca, ssl.ca.location)"
         ),
         (
             "UNKNOWN_CA",
-            "it does not trust the CA of this end's certificate; check its ssl.ca.location"
+            "it does not trust the CA of the local certificate; check its ssl.ca.location"
         ),
         (
             "CERTIFICATE_EXPIRED",
-            "it reports that this end's certificate has expired, or is not valid yet"
+            "it reports that the local certificate has expired, or is not valid yet"
         ),
         (
             "CERTIFICATE_REQUIRED",
@@ -78,11 +79,11 @@ package struct HandshakeFailure: Error, CustomStringConvertible {
         ),
         (
             "PEER_DID_NOT_RETURN_A_CERTIFICATE",
-            "it has sent no certificate, and ssl.client.auth requires one"
+            "it sent no certificate, and ssl.client.auth requires one"
         ),
         (
             "HANDSHAKE_FAILURE",
-            "it refuses TLS; is this a plain listener, or does it want a client's certificate?"
+            "it rejected TLS; check whether the listener is plaintext or requires a client certificate"
         ),
         ("EOF during handshake", "the connection was closed during the TLS handshake"),
     ]
@@ -94,7 +95,7 @@ package struct HandshakeFailure: Error, CustomStringConvertible {
         description =
             (error as? HandshakeFailure)?.description
             ?? Self.reasons.first { text.contains($0.0) }?.1
-            ?? "the TLS handshake has failed: \(text)"
+            ?? "the TLS handshake failed: \(text)"
     }
 
     static let plaintext = HandshakeFailure(
@@ -106,7 +107,7 @@ package struct HandshakeFailure: Error, CustomStringConvertible {
 
     fileprivate init(wrongHost host: String) {
         description =
-            "its certificate is for another name or address than \(host); connect to one that the certificate has, "
+            "its certificate is not valid for \(host); connect to a name or address in the certificate, "
             + "or add this one to its subjectAltName"
     }
 }

@@ -2,13 +2,12 @@ package import Logging
 package import NIOCore
 internal import NIOPosix
 
-/// A port of this process, which any number of protocols share.
+/// A listening TCP port that several protocols share.
 ///
-/// The first bytes of a connection tell what its client speaks; the connection then goes to the door for that
-/// protocol. How many connections there are, when idle ones are closed, and how all of them end is decided
-/// here for every protocol.
+/// Each connection goes to the `ProtocolHandler` that recognizes its first bytes. Connection limits, idle timeouts and
+/// shutdown are implemented here for all protocols.
 package final class Listener: Sendable {
-    /// The port it listens at; the one the system chose if 0 was asked for.
+    /// The bound port, which the system chooses if 0 was requested.
     package let port: Int
     private let channel: any Channel
     private let connections: OpenConnections
@@ -19,14 +18,14 @@ package final class Listener: Sendable {
         self.connections = connections
     }
 
-    /// Listens at `host` and `port`, and serves connections on `group`'s event loops.
+    /// Binds to `host` and `port`, and serves connections on the event loops of `group`.
     ///
     /// - Parameters:
-    ///   - name: as in `listeners`, for access rules and logs.
-    ///   - entrance: the door that every connection has to pass first, such as TLS.
-    ///   - doors: the protocols that are served. The first one that recognizes a client gets it.
+    ///   - name: the name in `listeners`, for ACLs and logs.
+    ///   - outerHandler: a handler that every connection must pass first, such as TLS.
+    ///   - handlers: the protocols to serve; the first that recognizes a connection gets it.
     ///   - memory: the budget in which each connection gets an account.
-    /// - Throws: what the system says, such as `EADDRINUSE` in an `IOError`.
+    /// - Throws: the system's error, such as an `IOError` with `EADDRINUSE`.
     package static func start(
         host: String, port: Int, name: String = "PLAINTEXT", entrance: (any Door)? = nil,
         doors: [any Door],
@@ -56,25 +55,25 @@ package final class Listener: Sendable {
             channel: channel, port: channel.localAddress?.port ?? port, connections: connections)
     }
 
-    /// How many connections are open.
+    /// The number of open connections.
     package var connectionCount: Int { connections.count }
 
-    /// Asks clients to go on with new connections, as after a change of certificates.
+    /// Asks clients to reconnect, for example after a certificate rotation.
     package func renewConnections() { connections.renew() }
 
-    /// Takes no new connections and requests, lets those that run end for up to `grace`, then closes.
+    /// Stops accepting connections and requests, waits up to `grace` for requests in flight, then closes.
     package func stop(grace: Duration) async {
         try? await channel.close().get()
         await connections.stop(grace: grace)
     }
 }
 
-/// Settings of our sockets, for both ends.
+/// Socket options for clients and servers.
 package enum SocketOptions {
-    /// How many bytes the system is handed before it has to ask for more.
+    /// The buffered bytes at which a channel becomes unwritable, and writable again.
     package static let writeBufferWaterMark = ChannelOptions.Types.WriteBufferWaterMark(
         low: 512 << 10, high: 1 << 20)
-    /// A connection that sends in bulk is read once, and then it is the others' turn.
+    /// One read per event loop iteration, so that a bulk sender cannot starve other connections.
     package static let maxMessagesPerRead: UInt = 1
     package static var recvAllocator: AdaptiveRecvByteBufferAllocator {
         AdaptiveRecvByteBufferAllocator(minimum: 4 << 10, initial: 16 << 10, maximum: 512 << 10)

@@ -1,14 +1,14 @@
 internal import Essentials
 internal import Synchronization
 
-/// What one connection holds of the `MemoryBudget`.
+/// One connection's usage of the `MemoryBudget`.
 ///
-/// Until `authenticate` is called, everything counts against the pool `unauthenticated`. Closing the account returns all
-/// that it holds, and later calls do nothing: an expected race, since an eviction comes from any thread.
+/// Until `authenticate` is called, everything counts against the pool `unauthenticated`. Closing the account releases
+/// all its memory. Later calls do nothing: that race is expected, since any thread may evict.
 ///
 /// `@unchecked Sendable`: the variables are guarded by the budget's lock.
 package final class MemoryAccount: @unchecked Sendable {
-    /// What the account holds of one pool.
+    /// The account's usage of one pool.
     struct Holding {
         var bytes = 0
         /// When the account last made progress with this memory.
@@ -23,23 +23,23 @@ package final class MemoryAccount: @unchecked Sendable {
     enum Admission {
         case none
         case waiting(bytes: Int, ticket: Int, onRoom: @Sendable () -> Void)
-        /// The bytes are counted, and the connection has yet to ask again.
+        /// The bytes are charged; the connection has yet to call `admit` again.
         case granted
     }
 
     package let budget: MemoryBudget
     let id: ObjectIdentifier?
     let host: String
-    /// Rises with each account that is opened.
+    /// A sequence number in order of opening.
     var number = 0
     /// `nil` if the account is never evicted.
     var evict: (@Sendable () -> Void)?
     var isAuthenticated: Bool
     var isClosed = false
     var admission = Admission.none
-    /// The part of its requests that has passed the queue in the express lane.
+    /// The request bytes that bypassed the queue through the express lane.
     var expressBytes = 0
-    /// It has abandoned a request, or another connection from its address did shortly before it was opened.
+    /// Whether this connection abandoned a request, or another from its address did shortly before it was opened.
     var isSuspect = false
     private var holdings = MemoryPool.allCases.map { _ in Holding() }
     private let pendingWrites = Atomic(0)
@@ -67,34 +67,34 @@ package final class MemoryAccount: @unchecked Sendable {
         budget.update { !isAuthenticated || $0.isUnderPressure }
     }
 
-    /// Counts a new connection as unauthenticated, or closes it if there is no room.
+    /// Charges a new connection to the pool `unauthenticated`, or closes it if the pool is full.
     func accept(bytes: Int) { budget.update { $0.accept(self, bytes: bytes) } }
 
     /// Records that a large request was admitted and never arrived.
     package func recordAbandonedRequest() { budget.update { $0.suspect(self) } }
 
-    /// Moves what the connection holds out of the allowance for unauthenticated connections.
+    /// Moves the connection's memory from the pool `unauthenticated` to the regular pools.
     package func authenticate() { budget.update { $0.authenticate(self) } }
 
-    /// Exempts the connection from eviction, because a node has proved that it is its own (X2).
+    /// Exempts the connection from eviction (X2: an authenticated node is never evicted).
     package func protect() { budget.update { $0.protect(self) } }
 
-    /// Takes memory for a request that has yet to arrive, if there is room for it now.
+    /// Reserves memory for a request that has yet to arrive, if it is available now.
     ///
-    /// An admitted request never waits for memory again, so partial requests cannot deadlock.
+    /// X1: an admitted request never waits for memory again, so partial requests cannot deadlock.
     package func admit(_ bytes: Int, to pool: MemoryPool = .requests) -> Bool {
         budget.update { $0.admit(bytes, to: pool, for: self, onRoom: nil) }
     }
 
-    /// Takes memory for a request that has yet to arrive, or else queues for it.
+    /// Reserves memory for a request that has yet to arrive, or queues for it.
     ///
-    /// After `false`, call it again with the same size: when `onRoom` was called, on any thread, and about once a second.
-    /// The request keeps its place in the queue.
+    /// After `false`, call again with the same size once `onAvailable` is called (on any thread), and about once a
+    /// second. The request keeps its position in the queue.
     package func admit(_ bytes: Int, orQueue onRoom: @escaping @Sendable () -> Void) -> Bool {
         budget.update { $0.admit(bytes, to: .requests, for: self, onRoom: onRoom) }
     }
 
-    /// Takes more memory for a request that was admitted; returns `false` if the request has to be refused.
+    /// Charges more memory to an admitted request; returns `false` if the request must be rejected.
     package func charge(_ bytes: Int, to pool: MemoryPool = .requests) -> Bool {
         budget.update { $0.chargeDecoded(bytes, to: pool, for: self) }
     }
@@ -121,12 +121,12 @@ package final class MemoryAccount: @unchecked Sendable {
         budget.update { $0.recordProgress(bytes, in: pool, for: self) }
     }
 
-    /// Records that the socket has taken more of the responses.
+    /// Records that the socket has accepted more response bytes.
     func sent(_ bytes: Int) {
         budget.update { $0.recordProgress(bytes, in: .responses, for: self) }
     }
 
-    /// Records that a produce request waits for disks or replicas, which is no stall of its client.
+    /// Records that a produce request waits for disks or replicas, which does not count as a client stall.
     package func beginWrite() { pendingWrites.add(1, ordering: .relaxed) }
 
     package func endWrite() { pendingWrites.subtract(1, ordering: .relaxed) }

@@ -2,17 +2,17 @@ internal import Essentials
 internal import NIOCore
 internal import Synchronization
 
-/// Memory for responses, which is taken before their records are read.
+/// Memory for responses, which is reserved before their records are read.
 ///
-/// From half of the pool on, reads become smaller and then wait, in the order of their arrival. A connection that holds
-/// nothing gets one batch up to seven eighths of the pool. Beyond that it waits too, and clients that do not read their
-/// responses are evicted for it.
+/// Once the pool is half full, reads shrink and then wait in FIFO order. A connection that holds nothing still gets one
+/// batch until the pool is seven eighths full. Beyond that it waits too, and clients that do not read their responses
+/// are evicted.
 extension MemoryBudget {
-    /// Memory of the pool `responses`, which is released with the last reference to it.
+    /// A reservation in the pool `responses`, released when its last reference is dropped.
     package final class Share: Sendable {
         private let account: MemoryAccount
         private let count: Atomic<Int>
-        /// What is counted in addition until `resize`, because a read returns at least one whole batch.
+        /// Extra bytes charged until `resize`, because a read returns at least one whole batch.
         private let padding: Atomic<Int>
 
         /// Wraps `count` bytes that the account holds already.
@@ -31,7 +31,7 @@ extension MemoryBudget {
 
         package var byteCount: Int { count.load(ordering: .relaxed) }
 
-        /// Sets the size to what was needed in the end, which may be more than was granted.
+        /// Sets the reservation to the actual size, which may exceed what was granted.
         package func resize(to bytes: Int) {
             let old =
                 count.exchange(bytes, ordering: .relaxed) + padding.exchange(0, ordering: .relaxed)
@@ -66,14 +66,14 @@ extension MemoryBudget {
         case waits(Waiter)
     }
 
-    /// A read gets at least this much, unless it wants less.
+    /// The minimum grant for a read, unless it requests less.
     package static let leastReadBytes = 64 << 10
     /// A response of up to this size is never refused.
     package static let maxUnreservedBytes = 64 << 10
     /// The largest batch that producers send by default.
     static let likelyBatchBytes = 1 << 20
 
-    /// Takes up to `bytes` for the connection `owner`, or else calls `body` later, once, on any thread.
+    /// Reserves up to `bytes` for the connection `owner` now, or calls `body` later, once, on any thread.
     package func take(
         _ bytes: Int, for owner: ObjectIdentifier,
         orLater body: @escaping @Sendable (Share) -> Void
@@ -88,7 +88,7 @@ extension MemoryBudget {
         }
     }
 
-    /// Looks for stalled connections once a second while reads wait.
+    /// Checks for stalled connections once a second while reads wait.
     private func scheduleReaderCheck(_ ledger: inout MemoryLedger) {
         guard !ledger.isReaderCheckScheduled, !ledger.readers.isEmpty else { return }
         ledger.isReaderCheckScheduled = true
@@ -105,7 +105,7 @@ extension MemoryBudget {
         }
     }
 
-    /// Takes up to `bytes` for a read that must not wait, because it holds memory that others may wait for.
+    /// Reserves up to `bytes` for a read that must not wait, because it holds memory that others may wait for.
     package func takeNow(_ bytes: Int, for owner: ObjectIdentifier) -> Share? {
         update { ledger in
             let account = ledger.account(of: owner, in: self)
@@ -115,15 +115,16 @@ extension MemoryBudget {
 }
 
 extension MemoryAccount {
-    /// Counts a response that exists already, until the result is released.
+    /// Charges an existing response until the result is released.
     package func share(ofResponse bytes: Int) -> MemoryBudget.Share {
         take(bytes, from: .responses)
         return MemoryBudget.Share(bytes, of: self)
     }
 
-    /// Counts a large response if it fits below the limit; after `nil` the caller must drop it at once.
+    /// Charges a large response if it fits below the limit; after `nil` the caller must drop it at once.
     ///
-    /// Evicting others would not make room in time: their event loops may build many such responses before they close them.
+    /// Eviction would free memory too late: other event loops may build many such responses before they close their
+    /// connections.
     package func reserve(response bytes: Int) -> MemoryBudget.Share? {
         let isReserved = budget.update { $0.reserve(response: bytes, for: self) }
         return isReserved ? MemoryBudget.Share(bytes, of: self) : nil
@@ -131,7 +132,8 @@ extension MemoryAccount {
 }
 
 extension MemoryLedger {
-    /// A reader inside the node has no connection, and gets an account for as long as it holds memory.
+    /// Returns the owner's account; an internal reader has no connection, and has an account only while it holds
+    /// memory.
     fileprivate mutating func account(of owner: ObjectIdentifier, in budget: MemoryBudget)
         -> MemoryAccount
     {
@@ -162,7 +164,7 @@ extension MemoryLedger {
             guard account[.responses].bytes == 0 else { return nil }
             padding = MemoryBudget.likelyBatchBytes - granted
             let fits = self[.responses].used + granted + padding <= limits[.responses] / 8 * 7
-            // X2: nodes, and readers inside this one, do not wait for clients.
+            // X2: clients cannot starve nodes. Nodes and internal readers have no `evict`, and so never wait here.
             guard fits || account.evict == nil else {
                 readersStarvedSince = readersStarvedSince ?? now
                 return nil
@@ -178,7 +180,7 @@ extension MemoryLedger {
     mutating func evictForReaders() {
         wakeReaders(isOwnerFree: true)
         guard readers.contains(where: { $0.account[.responses].bytes == 0 }) else { return }
-        // A client can keep one response for ever while it reads others.
+        // A client can retain one response indefinitely while it reads others.
         let isStuck = readersStarvedSince.map { now >= $0 + .seconds(30) } ?? false
         let victims = accounts.values.filter {
             isStalled($0, in: .responses) || isStuck && $0[.responses].bytes > 0 && $0.evict != nil
@@ -190,7 +192,7 @@ extension MemoryLedger {
         }
     }
 
-    /// Grants what there is to the reads that have waited longest, and to connections that hold nothing.
+    /// Grants free memory to the longest-waiting reads, and to connections that hold nothing.
     mutating func wakeReaders(isOwnerFree: Bool) {
         var passed: [MemoryBudget.Waiter] = []
         while let waiter = readers.popFirst() {
@@ -199,7 +201,8 @@ extension MemoryLedger {
                 effects.append { waiter.fire(share) }
             } else {
                 passed.append(waiter)
-                // Only a connection that holds no memory may pass this one, and none has just become so.
+                // Only a connection without response memory may overtake this waiter, and none has just released its
+                // last.
                 if !isOwnerFree { break }
             }
         }

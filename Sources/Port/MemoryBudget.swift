@@ -14,16 +14,16 @@ package final class MemoryBudget: Sendable {
     /// The state of one pool, for monitoring.
     package struct Usage: Sendable {
         package var bytes: Int
-        /// For how long the pool has been exhausted without a break.
+        /// How long the pool has been continuously exhausted.
         package var exhaustedTime: Duration
-        /// Connections that were closed, and requests that were refused, since the start.
+        /// The connections closed, and the requests rejected, since startup.
         package var evictions: Int
         package var refusals: Int
     }
 
     /// A connection or a request is stalled if it has made no progress for this long.
     package static let stallTime = Duration.seconds(3)
-    /// Progress with requests is to move their size divided by this, so each arrives within 30 seconds.
+    /// A request makes progress by transferring its size divided by this, so each arrives within 30 seconds.
     package static let progressDivisor = 10
 
     package let limits: MemoryLimits
@@ -77,7 +77,7 @@ package final class MemoryBudget: Sendable {
             .max { ($0.value, $0.key) < ($1.value, $1.key) }?.key
     }
 
-    /// Changes the ledger, and then runs the callbacks that have become due.
+    /// Updates the ledger under the lock, then runs the resulting callbacks outside it.
     func update<Result: Sendable>(_ body: (inout MemoryLedger) -> Result) -> Result {
         let now = clock()
         let (result, effects) = ledger.withLock { ledger in

@@ -6,7 +6,7 @@ internal import NIOCore
 struct MemoryLedger {
     struct PoolState {
         var used = 0
-        /// The number of accounts that hold some of it.
+        /// The number of accounts with memory in the pool.
         var holders = 0
         var exhaustedSince: MonotonicTime?
         var nextStallCheck = MonotonicTime.zero
@@ -14,9 +14,9 @@ struct MemoryLedger {
         var refusals = 0
     }
 
-    /// A connection may always hold this much of its requests.
+    /// The request memory that a connection may always hold.
     private static let leastShare = 16 << 10
-    /// The least that counts as progress, unless it is all that the connection holds.
+    /// The minimum transfer that counts as progress, unless the connection holds less.
     private static let progressBytes = 64 << 10
     /// For how long new connections are suspect after one from their address has abandoned a request.
     private static let suspicionTime = Duration.seconds(60)
@@ -25,23 +25,23 @@ struct MemoryLedger {
     let limits: MemoryLimits
     let logger: Logger?
     var now = MonotonicTime.zero
-    /// What has to run once the lock is released.
+    /// Callbacks to run after the lock is released.
     ///
-    /// References that may be the last to their object end here, too.
+    /// They also drop references that may be the last, so that no `deinit` runs under the lock.
     var effects: [@Sendable () -> Void] = []
-    /// By connection.
+    /// The accounts by connection.
     var accounts: [ObjectIdentifier: MemoryAccount] = [:]
     /// Reads that wait for the pool `responses`.
     var readers = CircularBuffer<MemoryBudget.Waiter>()
     var isReaderCheckScheduled = false
-    /// Since when connections without response memory have been refused some, without an exception.
+    /// Since when every connection without response memory has been denied some.
     var readersStarvedSince: MonotonicTime?
     /// The sum of the accounts' `expressBytes`.
     private var expressBytes = 0
     /// When a connection from each address last abandoned a request.
     private var suspectHosts: [String: MonotonicTime] = [:]
     private var nodeHosts: Set<String> = []
-    /// Requests that wait for the pool `requests`; an entry is void once its account has another ticket.
+    /// Requests that wait for the pool `requests`; an entry is stale once its account has another ticket.
     private var queue = CircularBuffer<(account: MemoryAccount, ticket: Int)>()
     private var pools = MemoryPool.allCases.map { _ in PoolState() }
     private var lastNumber = 0
@@ -132,7 +132,7 @@ struct MemoryLedger {
 
     // MARK: Counting
 
-    /// Takes or releases memory, and evicts or wakes whoever that concerns.
+    /// Charges or releases memory, then evicts connections or wakes waiters as needed.
     mutating func change(by bytes: Int, in pool: MemoryPool, for account: MemoryAccount) {
         let counted = count(bytes, in: pool, for: account)
         if bytes > 0 {
@@ -149,6 +149,7 @@ struct MemoryLedger {
     mutating func count(_ bytes: Int, in wanted: MemoryPool, for account: MemoryAccount)
         -> MemoryPool
     {
+        // X1: an unauthenticated connection takes nothing from the other pools; every charge passes this line.
         let pool = account.isAuthenticated ? wanted : .unauthenticated
         guard !account.isClosed, bytes != 0 else { return pool }
         if pool != wanted { account[wanted].deferredBytes += bytes }
@@ -166,7 +167,7 @@ struct MemoryLedger {
         (self[pool], account[pool]) = (state, holding)
         if bytes < 0 { recordProgress(-bytes, in: pool, for: account) }
         if pool == .requests, bytes < 0, account.expressBytes > 0 {
-            // The end of a small call frees nothing of the express lane.
+            // Completing a small request frees nothing in the express lane.
             let freed = -bytes > Self.leastShare ? -bytes : 0
             let left = min(max(0, account.expressBytes - freed), holding.bytes)
             expressBytes -= account.expressBytes - left
@@ -180,7 +181,7 @@ struct MemoryLedger {
         guard pool != .unauthenticated else { return }
         var holding = account[pool]
         holding.movedBytes += bytes
-        // Announcing a request costs nothing, so a client has to move a part of what it holds.
+        // Announcing a request costs nothing, so a client must transfer a fraction of what it holds.
         let part = pool == .responses ? 0 : holding.bytes / MemoryBudget.progressDivisor
         if holding.movedBytes >= min(holding.bytes, max(Self.progressBytes, part)) {
             (holding.progressTime, holding.movedBytes) = (now, 0)
@@ -199,7 +200,7 @@ struct MemoryLedger {
             account.admission = .none
             return true
         }
-        // A request that cannot queue is refused later than others begin to wait, but does not pass them.
+        // A request that cannot queue is rejected at a higher level than others wait at, but does not overtake them.
         let level = onRoom == nil ? limits[pool] / 4 * 3 : limits[pool] / 2
         let fits =
             (queue.isEmpty || pool != .requests) && hasRoom(for: bytes, in: pool, below: level)
@@ -215,7 +216,7 @@ struct MemoryLedger {
                     expressBytes += bytes
                 }
                 if case .granted = account.admission {
-                    // The evictions for this charge have let the same request in from the queue.
+                    // The evictions for this charge admitted the same request from the queue, so it was counted twice.
                     count(-bytes, in: pool, for: account)
                 }
                 leaveQueue(account)
@@ -235,9 +236,9 @@ struct MemoryLedger {
         return false
     }
 
-    /// Whether a request of ordinary size may pass the queue, in an eighth of the pool that is kept for those.
+    /// Returns whether an ordinary-sized request may bypass the queue, using an eighth of the pool reserved for that.
     ///
-    /// Suspect connections get half of it, so a client that only announces requests cannot fill it by reconnecting.
+    /// Suspect connections get half of that, so a client that only announces requests cannot fill it by reconnecting.
     private func fitsExpressLane(_ bytes: Int, for account: MemoryAccount) -> Bool {
         account[.requests].bytes + bytes <= min(2 << 20, limits.requests / 32)
             && expressBytes + bytes <= limits.requests / (account.isSuspect ? 16 : 8)
@@ -273,12 +274,13 @@ struct MemoryLedger {
         return false
     }
 
-    /// X2: what a proven node sends for replication or the quorum is never refused.
+    /// X2: clients cannot starve nodes, so an authenticated node's replication and quorum requests are never rejected.
     private func isExempt(_ account: MemoryAccount, in pool: MemoryPool) -> Bool {
         pool == .nodes && account.evict == nil
     }
 
-    /// Stalled connections keep at most a quarter of the pool, so every request up to `largestRequest` gets its turn.
+    /// Stalled connections keep at most a quarter of the pool, so every request up to `largestRequest` is eventually
+    /// admitted.
     private func hasRoom(for bytes: Int, in pool: MemoryPool, below level: Int) -> Bool {
         let (used, limit) = (self[pool].used, limits[pool])
         return used + bytes <= level || used <= limit / 4 && used + bytes <= limit
@@ -294,7 +296,7 @@ struct MemoryLedger {
             if case .waiting(let bytes, ticket, let onRoom) = account.admission {
                 guard hasRoom(for: bytes, in: .requests, below: limits.requests / 2) else { return }
                 count(bytes, in: .requests, for: account)
-                // The time in the queue was no stall of the client.
+                // Time in the queue does not count as a client stall.
                 account[.requests].progressTime = now
                 account.admission = .granted
                 effects.append(onRoom)
@@ -303,7 +305,7 @@ struct MemoryLedger {
         }
     }
 
-    /// Counts a response if it fits below the limit, at the expense of stalled connections only.
+    /// Charges a response if it fits below the limit, evicting only stalled connections.
     mutating func reserve(response bytes: Int, for account: MemoryAccount) -> Bool {
         let limit = limits[.responses]
         if self[.responses].used + bytes > limit { _ = evictStalled(in: .responses) }
@@ -318,7 +320,7 @@ struct MemoryLedger {
 
     // MARK: Eviction
 
-    /// Evicts connections until the pool is below its limit.
+    /// Evicts connections until the pool is below its limit (X1: no pool stays above its limit).
     ///
     /// - Returns: `false` if `spared` would be next, and the pool is still above its limit.
     @discardableResult
@@ -330,7 +332,7 @@ struct MemoryLedger {
         let holders = accounts.values.filter {
             $0[pool].bytes > 0 && ($0.evict != nil || $0 === spared)
         }
-        // It frees more than is needed, so that not every new byte sorts all connections.
+        // Free more than needed, so that not every new byte sorts all connections.
         for account in ranked(holders, in: pool) where self[pool].used > limit - limit / 16 {
             if account === spared { break }
             evict(account, from: pool)
@@ -350,7 +352,7 @@ struct MemoryLedger {
         stalled.removeAll { !isStalled($0, in: pool) }
         var excess = stalled.reduce(0) { $0 + $1[pool].bytes } - limits[pool] / 4
         guard excess > 0 else { return self[pool].evictions > evictions }
-        // An eviction may admit a queued request, whose connection is then stalled no longer.
+        // An eviction may admit a queued request, whose connection is then no longer stalled.
         let sizes = ranked(stalled, in: pool).map { ($0, $0[pool].bytes) }
         for (account, bytes) in sizes where excess > 0 {
             excess -= bytes
@@ -364,7 +366,7 @@ struct MemoryLedger {
             && now >= account[pool].progressTime + MemoryBudget.stallTime
     }
 
-    /// Sorts accounts by the order of their eviction: by size, weighted by the time without progress.
+    /// Sorts accounts into eviction order: by size, weighted by the time without progress.
     func ranked(_ holders: [MemoryAccount], in pool: MemoryPool) -> [MemoryAccount] {
         // An address that floods the port loses its own connections first.
         let counts =
@@ -374,7 +376,7 @@ struct MemoryLedger {
             let seconds = (now - account[pool].progressTime) / .seconds(1)
             // The weight of an authenticated client is bounded, because its streams may be idle for days.
             let weight = counts[account.host].map { $0 * (0.05 + seconds) } ?? 1 + min(seconds, 7)
-            // A client that reads its responses goes after all that do not.
+            // Clients that read their responses are evicted last.
             let factor: Double = pool == .responses && isStalled(account, in: pool) ? 1e9 : 1
             return (account: account, score: Double(account[pool].bytes) * weight * factor)
         }

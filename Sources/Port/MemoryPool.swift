@@ -1,14 +1,14 @@
-/// A part of the memory budget, with a limit of its own.
+/// A part of the memory budget, with its own limit.
 ///
-/// No pool waits for memory of another one, so requests and responses cannot deadlock, and neither can starve nodes.
+/// No pool waits for another, so requests and responses cannot deadlock, and neither can starve nodes (X2).
 package enum MemoryPool: Int, CaseIterable, Sendable {
     /// Headers, bodies and decoded requests, until their calls end.
     case requests
     /// Responses, from when their records are read until the socket has them.
     case responses
-    /// The partitions that Kafka consumers keep from one fetch to the next.
+    /// The partition state of Kafka fetch sessions.
     case fetchSessions
-    /// What worker threads need to decompress and convert records.
+    /// Buffers in which worker threads decompress and convert records.
     case decompression
     /// Everything that is held for connections that have yet to authenticate.
     case unauthenticated
@@ -18,7 +18,7 @@ package enum MemoryPool: Int, CaseIterable, Sendable {
     /// The label of the pool in metrics and logs.
     package var name: String { self == .fetchSessions ? "fetch_sessions" : "\(self)" }
 
-    /// The setting from which the pool's limit follows.
+    /// The setting from which the pool's limit is derived.
     package var setting: String {
         switch self {
         case .requests, .fetchSessions, .decompression, .nodes: "queued.max.request.bytes"
@@ -27,7 +27,7 @@ package enum MemoryPool: Int, CaseIterable, Sendable {
         }
     }
 
-    /// Whether running out of it only makes the node slower, so that no connection is closed for it.
+    /// Whether exhaustion only slows the node, so that no connection is evicted for the pool.
     package var isOptional: Bool { self == .fetchSessions || self == .decompression }
 }
 
@@ -36,7 +36,7 @@ package struct MemoryLimits: Sendable, Hashable {
     package var requests = 512 << 20
     package var responses = 256 << 20
     package var unauthenticated = 64 << 20
-    /// The least limit of responses and of node traffic: one record batch or metadata response has to fit.
+    /// The minimum limit for responses and node traffic: one record batch or metadata response must fit.
     package var leastLimit = 64 << 20
 
     package init() {}
@@ -44,7 +44,7 @@ package struct MemoryLimits: Sendable, Hashable {
     /// The largest request that can ever be admitted.
     package var largestRequest: Int { requests / 4 * 3 }
 
-    /// The most that the pool holds.
+    /// The limit of the pool.
     package subscript(pool: MemoryPool) -> Int {
         switch pool {
         case .requests: requests

@@ -3,9 +3,9 @@ internal import Logging
 internal import NIOCore
 internal import Synchronization
 
-/// The open connections of a port: bounds how many there are, and ends them all with the port.
+/// Tracks a listener's open connections, enforces the connection limits, and closes the connections at shutdown.
 ///
-/// The connections of nodes are counted apart from those of clients. A node is only known by its first request, so an
+/// X2: connections of nodes do not count against the limits. A node is only identified by its first request, so an
 /// address from which a node has connected before may exceed the limits on probation.
 final class OpenConnections: Sendable {
     private struct State {
@@ -30,9 +30,9 @@ final class OpenConnections: Sendable {
     /// What to do with a new connection.
     private enum Verdict {
         case taken
-        /// Closed, and so are these if they carry no request.
+        /// Rejected; those of the candidates that are idle are closed too.
         case refused(idleCandidates: [PortConnection])
-        /// Closed, because its host has too many; no other connection suffers for that.
+        /// Rejected by the per-host limit; other connections are unaffected.
         case refusedForHost(isLogged: Bool)
     }
 
@@ -45,10 +45,10 @@ final class OpenConnections: Sendable {
     private let hostLimits: [String: Int]
     private let logger: Logger
 
-    /// A lock, because connections come and go on all event loops; taken once each time.
+    /// A lock, because connections open and close on all event loops.
     private let state = Mutex(State())
 
-    /// - Throws: `INVALID_CONFIG` if a host with a limit of its own cannot be resolved.
+    /// - Throws: `INVALID_CONFIG` if a host with a limit override cannot be resolved.
     init(_ limits: PortLimits, logger: Logger) throws(Failure) {
         var hostLimits: [String: Int] = [:]
         for (host, limit) in limits.maxConnectionsByHost.sorted(by: <) {
@@ -108,7 +108,7 @@ final class OpenConnections: Sendable {
         }
         let (isOpen, isOnProbation) = state.withLock { state in
             if case .taken = verdict { return (true, false) }
-            // Whoever may pass for a node still cannot open connections without bound.
+            // A client at a node's address still cannot open unlimited connections.
             guard !state.isStopping, state.nodeHosts.contains(host),
                 state.connections.count - state.clients.count < max(limit, Self.maxNodes)
             else { return (false, false) }
@@ -141,11 +141,10 @@ final class OpenConnections: Sendable {
         }
     }
 
-    /// Closes the connections that carry no request, so that a client with something to say gets in: the
-    /// others open a new connection when they need one.
+    /// Closes idle connections to admit active clients; the idle clients reconnect on demand.
     private func makeRoom(_ connections: [PortConnection]) {
         logger.warning(
-            "refused a connection, and closes those without a call: max.connections is reached",
+            "refused a connection and closing idle ones: max.connections is reached",
             metadata: ["max.connections": "\(limit)"])
         for connection in connections {
             connection.channel.eventLoop.execute { connection.makeRoom() }
@@ -158,8 +157,7 @@ final class OpenConnections: Sendable {
         }
     }
 
-    /// Takes no new connections, lets requests that are under way end for up to `grace`, then closes all
-    /// connections.
+    /// Rejects new connections, waits up to `grace` for requests in flight, then closes all connections.
     func stop(grace: Duration) async {
         let connections = state.withLock { state in
             state.isStopping = true
@@ -173,7 +171,7 @@ final class OpenConnections: Sendable {
             }
             channel.closeFuture.whenComplete { _ in timer.cancel() }
         }
-        // All timers run at the same time, so that this takes `grace` in all, or little more.
+        // The timers run concurrently, so this takes about `grace` in total.
         for connection in connections {
             try? await connection.channel.closeFuture.get()
         }

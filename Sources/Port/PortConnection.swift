@@ -2,11 +2,11 @@ package import Essentials
 internal import Logging
 package import NIOCore
 
-/// One connection to a port, until it is closed.
+/// A connection that a listener has accepted.
 ///
-/// States: *unrecognized*, while it is not clear what the client speaks; *served* by a door.
+/// States: *unrecognized*, until its protocol is detected; *served* by a protocol handler.
 ///
-/// `@unchecked Sendable`: `channel` is constant; all else is touched on its event loop only.
+/// `@unchecked Sendable`: `channel` is constant; all other state is confined to its event loop.
 package final class PortConnection: @unchecked Sendable {
     private enum State {
         case unrecognized
@@ -14,28 +14,27 @@ package final class PortConnection: @unchecked Sendable {
     }
 
     package let channel: any Channel
-    /// What is known of the client; a door that unwraps the connection may add to it, before the next door
-    /// reads it.
+    /// The client's identity; the TLS handler may add to it before the inner protocol's handler reads it.
     package var caller: Caller
-    /// Counts what is held for the connection; its door calls `authenticate` once the client is known.
+    /// The connection's memory account; the protocol handler calls `authenticate` once the client is known.
     package let memory: MemoryAccount
     package let readSize = ReadSize()
-    /// The connection is above a limit, and is closed unless its first request shows that it is a node's.
+    /// Whether the connection exceeds a limit, and is closed unless its first request comes from a node.
     package internal(set) var isOnProbation = false
-    /// Tells the listener that the connection is a node's.
+    /// Notifies the listener that the connection belongs to a node.
     var onNode: (() -> Void)?
 
     private let reception: Reception
     private let limits: PortLimits
     private let logger: Logger
     private var state = State.unrecognized
-    /// `requestMark` at the last check, and how many checks in a row have found no request since.
+    /// `requestMark` at the last check, and the number of consecutive checks without a request.
     private var lastMark = 0
     private var quietChecks = 0
 
-    /// So many checks make up `maxIdleTime`.
+    /// The number of idle checks per `maxIdleTime`.
     private static let checksUntilIdle = 8
-    /// What an unauthenticated connection counts for its buffers and the state of TLS and HTTP/2.
+    /// The charge for an unauthenticated connection's buffers and its TLS and HTTP/2 state.
     static let fixedBytes = 64 << 10
     private static let probationTime = TimeAmount.seconds(1)
 
@@ -50,7 +49,7 @@ package final class PortConnection: @unchecked Sendable {
         caller = Caller(
             address: channel.peerName, listener: listener, connection: ObjectIdentifier(channel))
         let account = memory.openAccount(for: caller) {
-            // In a later turn, because the eviction may come from inside one of the channel's handlers.
+            // Deferred, because the eviction may be triggered inside one of the channel's handlers.
             channel.eventLoop.execute { channel.close(promise: nil) }
         }
         self.memory = account
@@ -68,15 +67,15 @@ package final class PortConnection: @unchecked Sendable {
         }
     }
 
-    /// Records that a node uses the connection, which then counts against no limit of clients (X2).
+    /// Marks the connection as a node's, which exempts it from the connection limits (X2).
     package func markAsNode() {
         isOnProbation = false
         onNode.take()?()
     }
 
-    /// Finds out from the next bytes that reach the end of the pipeline what the client speaks.
+    /// Starts protocol detection on the next bytes that reach the end of the pipeline.
     ///
-    /// - Parameter door: the one that may take the connection, in place of the port's others.
+    /// - Parameter handler: the only handler to try, instead of the listener's list.
     func recognize(only door: (any Door)? = nil) throws {
         let reception = door.map { Reception(doors: [$0]) } ?? reception
         try channel.pipeline.syncOperations.addHandler(
@@ -94,7 +93,7 @@ package final class PortConnection: @unchecked Sendable {
         }
     }
 
-    /// Takes no new requests and closes when those under way have ended.
+    /// Rejects new requests, and closes once those in flight have completed.
     func shutDownGracefully() {
         switch state {
         case .unrecognized: channel.close(promise: nil)
@@ -106,7 +105,7 @@ package final class PortConnection: @unchecked Sendable {
         if case .served(let connection) = state { connection.renew() }
     }
 
-    /// Closes the connection if it is served and carries no request.
+    /// Closes the connection if it is served and has no request in flight.
     func makeRoom() {
         guard case .served(let connection) = state, !connection.isBusy else { return }
         connection.shutDownGracefully()

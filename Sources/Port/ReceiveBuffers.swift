@@ -1,14 +1,14 @@
 internal import NIOCore
 
-/// How much a connection reads at once.
+/// The size of a connection's socket reads.
 ///
-/// `@unchecked Sendable`: touched on the connection's event loop only.
+/// `@unchecked Sendable`: confined to the connection's event loop.
 package final class ReadSize: @unchecked Sendable {
     /// The size of the only receive buffer that a connection keeps.
     package static let small = 16 << 10
 
     package var maxBytes = Int.max
-    /// What is missing of a request that has its memory; `nil` if the protocol keeps nothing that it cannot admit.
+    /// The outstanding bytes of an admitted request; `nil` if the protocol never buffers unadmitted input.
     package var expectedBytes: Int?
 
     package init() {}
@@ -32,7 +32,7 @@ struct ReceiveBuffers: RecvByteBufferAllocator {
 
     func buffer(allocator: ByteBufferAllocator) -> ByteBuffer {
         var bytes = wantedBytes
-        // What follows the expected bytes may have to wait for memory, so little of it is read.
+        // Input beyond the expected bytes may have to wait for memory, so read little of it.
         if let expected = size.expectedBytes, expected < bytes, account.isUnderPressure {
             while bytes > max(expected, ReadSize.small) { bytes /= 2 }
         }

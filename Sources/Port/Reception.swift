@@ -1,6 +1,6 @@
 internal import NIOCore
 
-/// Decides from a connection's first bytes who gets it.
+/// Selects the protocol handler for a connection from its first bytes.
 struct Reception: Sendable {
     enum Verdict {
         /// More bytes are needed.
@@ -9,19 +9,19 @@ struct Reception: Sendable {
         case refused(Refusal)
     }
 
-    /// No protocol needs more bytes than this to be recognized.
+    /// The most bytes that any protocol needs to be detected.
     private static let longestStart = 4096
 
     let doors: [any Door]
 
-    /// Judges `start`, everything received so far.
+    /// Detects the protocol from `start`, all bytes received so far.
     func judge(_ start: ByteBufferView) -> Verdict {
         guard !start.isEmpty else { return .undecided }
         let isLong = start.count >= Self.longestStart
         for door in doors {
             switch door.recognizes(start) {
             case .yes: return .admitted(door)
-            // The protocols of later doors may begin with the same bytes, but earlier doors come first.
+            // A later handler might match these bytes, but earlier handlers have priority.
             case .undecided where !isLong: return .undecided
             case .undecided, .no: continue
             }
@@ -34,21 +34,21 @@ struct Reception: Sendable {
     }
 }
 
-/// What a client is told for whose protocol there is no door: the shortest answer that it understands.
+/// The shortest rejection that a client of an unsupported protocol understands.
 struct Refusal: Sendable {
-    /// What the client speaks, for logs.
+    /// The protocol's name, for logs.
     let clientProtocol: String
-    /// `nil`: the connection is closed without a word.
+    /// `nil` to close the connection without a response.
     let answer: ByteBuffer?
     let recognizes: @Sendable (ByteBufferView) -> Recognition
 
-    /// A fatal handshake_failure (RFC 8446, 6), in a record of TLS 1.0's version as alerts before a
-    /// ServerHello are.
+    /// A fatal handshake_failure alert (RFC 8446, 6), with the TLS 1.0 record version that is usual before a
+    /// ServerHello.
     static let tls = Refusal(
         clientProtocol: "TLS",
         answer: ByteBuffer(bytes: [0x15, 0x03, 0x01, 0x00, 0x02, 0x02, 0x28]),
         recognizes: { .clientHello($0) })
 
     static let unknown = Refusal(
-        clientProtocol: "no known protocol", answer: nil, recognizes: { _ in .yes })
+        clientProtocol: "unknown", answer: nil, recognizes: { _ in .yes })
 }

@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// Whether the first bytes of a connection are how clients of some protocol begin.
+/// Whether a connection's first bytes match a protocol.
 package enum Recognition: Sendable, Equatable {
     case yes
     case no
@@ -9,7 +9,7 @@ package enum Recognition: Sendable, Equatable {
 }
 
 extension Recognition {
-    /// Recognizes a protocol whose clients all begin with the same bytes.
+    /// Matches a protocol with a fixed preface.
     package init(_ start: ByteBufferView, beginsWith preface: [UInt8]) {
         guard preface.starts(with: start.prefix(preface.count)) else {
             self = .no
@@ -18,14 +18,14 @@ extension Recognition {
         self = start.count >= preface.count ? .yes : .undecided
     }
 
-    /// Recognizes a ClientHello of TLS: a handshake record of version 3.x (RFC 8446, 5.1).
+    /// Matches a TLS ClientHello: a handshake record of version 3.x (RFC 8446, 5.1).
     package static func clientHello(_ start: ByteBufferView) -> Recognition {
         guard start.first == 0x16 else { return .no }
         guard let version = start.dropFirst().first else { return .undecided }
         return version == 0x03 ? .yes : .no
     }
 
-    /// Recognizes a request of HTTP/1: a method in upper-case letters, a space, and then a path, `*` or a URL.
+    /// Matches an HTTP/1 request line: an upper-case method, a space, then a path, `*` or a URL.
     package static func http1Request(_ start: ByteBufferView) -> Recognition {
         let longestMethod = 16
         for (index, byte) in start.prefix(longestMethod + 1).enumerated() {

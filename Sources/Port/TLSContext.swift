@@ -5,10 +5,10 @@ package import NIOCore
 internal import NIOSSL
 internal import Synchronization
 
-/// One end's side of TLS, made of PEM files that may be replaced while it is in use.
+/// A client's or server's TLS configuration, loaded from PEM files that can be reloaded at run time.
 package final class TLSContext: Sendable {
     package enum Role: Sendable {
-        /// - Parameter protocol: what is spoken inside, by its name in ALPN (RFC 7301).
+        /// - Parameter protocol: the ALPN name of the application protocol (RFC 7301).
         case client(protocol: String)
         case server(asksForCertificate: Bool, requiresCertificate: Bool)
     }
@@ -19,7 +19,7 @@ package final class TLSContext: Sendable {
         var expiries: [Expiry]
     }
 
-    /// When the certificates of a file stop working.
+    /// The expiry time of the certificates in a file.
     package struct Expiry: Sendable {
         package var path: String
         /// Seconds since 1970.
@@ -33,14 +33,14 @@ package final class TLSContext: Sendable {
     /// When a failed handshake with each server was last logged.
     private let logged = Mutex<[String: MonotonicTime]>([:])
     private let paths: [String?]
-    // A lock, because connections begin on all event loops; taken once for each.
+    // A lock, because connections start on all event loops; taken once per connection.
     private let loaded: Mutex<Loaded>
 
     /// - Parameters:
-    ///   - authorities: whose certificates the other end may have; `nil` for those that the system trusts.
-    ///   - certificate: this end's own, followed by those of intermediate authorities.
-    ///   - logger: is warned of a client's failed handshakes, once in ten seconds for each server.
-    /// - Throws: `INVALID_CONFIG` if the files can't be read or do not fit together.
+    ///   - caFile: the trusted CA certificates; `nil` for the system's trust store.
+    ///   - certificate: the local certificate, followed by any intermediate CA certificates.
+    ///   - logger: logs a client's failed handshakes, at most once in ten seconds per server.
+    /// - Throws: `INVALID_CONFIG` if the files cannot be read or do not match.
     package init(
         _ role: Role, authorities: String?, certificate: String? = nil, key: String? = nil,
         logger: Logger? = nil
@@ -55,9 +55,9 @@ package final class TLSContext: Sendable {
     /// The expiry of the certificate chain and of the CA certificates that are in use.
     package var expiries: [Expiry] { loaded.withLock { $0.expiries } }
 
-    /// Reads the files again, for connections that begin from now on, and tells whether they have changed.
+    /// Reloads the files for new connections, and returns whether they have changed.
     ///
-    /// - Throws: as `init` does; the earlier contents stay in use then.
+    /// - Throws: as `init` does; the previous contents then stay in use.
     @discardableResult
     package func reload() throws(Failure) -> Bool {
         let contents = try Self.read(paths)
@@ -67,12 +67,12 @@ package final class TLSContext: Sendable {
         return true
     }
 
-    /// Adds TLS to the end of a channel's pipeline.
+    /// Appends TLS to a channel's pipeline.
     ///
     /// - Parameters:
-    ///   - host: the name or address that a client has connected to, which the server's certificate has to have.
-    ///   - completion: gets the end of the handshake, before any data: the subject of the other end's verified
-    ///     certificate, if it has one. A client must send nothing before that, and close the channel after a failure.
+    ///   - host: the name or address that a client connected to, which the server's certificate must match.
+    ///   - completion: called when the handshake ends, before any data, with the subject of the peer's verified
+    ///     certificate, if any. A client must send nothing before that, and must close the channel after a failure.
     package func secure(
         _ channel: any Channel, host: String = "",
         completion: @escaping (Result<String?, HandshakeFailure>) -> Void
@@ -139,12 +139,12 @@ package final class TLSContext: Sendable {
             try NIOSSLPrivateKey(bytes: $0, format: .pem)
         }
         guard (chain == nil) == (key == nil) else {
-            throw Failure(.invalidConfig, "a certificate and its key go together; give both")
+            throw Failure(.invalidConfig, "a certificate and its private key must both be set")
         }
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.minimumTLSVersion = .tlsv12
         configuration.cipherSuites = "ECDHE+AESGCM:ECDHE+CHACHA20"
-        // Every protocol inside has its own end, so that the peer's farewell is not worth a wait.
+        // Every inner protocol delimits its own messages, so there is no need to wait for the peer's close_notify.
         configuration.shutdownTimeout = .milliseconds(100)
         configuration.certificateChain = (chain ?? []).map { .certificate($0) }
         configuration.privateKey = key.map { .privateKey($0) }
@@ -152,7 +152,7 @@ package final class TLSContext: Sendable {
         case .client(let name):
             configuration.applicationProtocols = [name]
             configuration.trustRoots = authorities.map { .certificates($0) } ?? .default
-            // `HandshakeWatch` checks the name: NIOSSL would also accept a certificate for the address that it resolves to.
+            // `HandshakeObserver` checks the name: NIOSSL would also accept a certificate for the resolved address.
             configuration.certificateVerification = .noHostnameVerification
         case .server(let asks, let requires):
             configuration.applicationProtocols = ["h2", "http/1.1"]

@@ -1,15 +1,15 @@
 package import Essentials
 package import NIOCore
 
-/// Unwraps TLS, inside which a client may speak any protocol of the port.
+/// Terminates TLS, inside which a client may use any of the listener's protocols.
 package struct TLSDoor: Door {
     private let context: TLSContext
     private let identify: @Sendable (Caller, _ subject: String) -> Caller
     private let onFailure: @Sendable (Caller, HandshakeFailure) -> Void
 
     /// - Parameters:
-    ///   - identify: tells who the client with a verified certificate is, by its subject.
-    ///   - onFailure: is told of each handshake that fails, and of each client that does not use TLS.
+    ///   - identify: maps the subject of a verified client certificate to a caller.
+    ///   - onFailure: called for each failed handshake, and for each client that does not use TLS.
     package init(
         _ context: TLSContext, identify: @escaping @Sendable (Caller, String) -> Caller,
         onFailure: @escaping @Sendable (Caller, HandshakeFailure) -> Void

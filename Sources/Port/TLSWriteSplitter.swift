@@ -19,7 +19,7 @@ final class TLSWriteSplitter: ChannelOutboundHandler {
 
     func flush(context: ChannelHandlerContext) {
         var free = Self.partBytes
-        // A flush may call back into this method, so what is left stays in `writes` meanwhile.
+        // A flush may re-enter this method, so the remainder stays in `writes`.
         while var write = writes.popFirst() {
             if write.bytes.readableBytes > free, let part = write.bytes.readSlice(length: free) {
                 writes.prepend(write)

@@ -1,13 +1,13 @@
 package import NIOCore
 
-/// Counts what was written to a connection against the pool `responses`, until the socket has taken it.
+/// Charges written bytes to the pool `responses` until the socket accepts them (X1).
 ///
-/// Usually the socket takes everything at once, and nothing is counted. What it takes is reported as progress.
+/// Usually the socket accepts everything at once, and nothing is charged. Accepted bytes are reported as progress.
 package final class UnsentBytesHandler: ChannelOutboundHandler {
     package typealias OutboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    /// What a write and a flush that wait take beside their bytes; over TLS each flush has a buffer of its own.
+    /// The memory overhead of a pending write and of a pending flush; over TLS each flush has its own buffer.
     private static let writeOverhead = 128
     private static let flushOverhead = 4 << 10
     private static let reportBytes = 64 << 10
@@ -27,7 +27,7 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
         self.account = account
     }
 
-    /// Keeps a share that counts some of the bytes of the next flush until these are sent.
+    /// Retains a reservation that covers part of the next flush until those bytes are sent.
     package func hold(_ share: MemoryBudget.Share) {
         shares.append(share)
         unflushedBytes -= share.byteCount
@@ -56,7 +56,7 @@ package final class UnsentBytesHandler: ChannelOutboundHandler {
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: isSent)
     }
 
-    /// Reports what the socket has taken, now and once a second until it has all; returns the bytes that wait.
+    /// Reports the socket's progress, now and once a second until it has drained; returns the pending bytes.
     private func reportProgress(of channel: any Channel) -> Int {
         let waiting = (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
         if unreportedBytes - waiting >= Self.reportBytes {

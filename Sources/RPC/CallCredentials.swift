@@ -1,18 +1,18 @@
 package import Port
 
-/// How a client secures its connections, and what it says of itself with each call.
+/// A client's TLS configuration, and the credentials that it sends with each call.
 package struct CallCredentials: Sendable {
-    /// The name that a client gives itself.
+    /// The request header with the client id.
     package static let clientIDHeader = "client-id"
-    /// In an answer: how long the call has waited for which quota.
+    /// The response header that says which quota throttled the call, and for how long.
     package static let throttleHeader = "millrace-throttled"
 
-    /// Called for each new connection; `nil` for plain ones.
+    /// Called for each new connection; `nil` for plaintext.
     package var tls: (@Sendable () -> TLSContext)?
     /// Called for each call: the value of its `authorization` header.
     package var authorization: (@Sendable () -> String)?
     package var clientID = ""
-    /// Is told what the node says of a call that had to wait for a quota.
+    /// Called with the throttle header of a response.
     package var onThrottle: (@Sendable (String) -> Void)?
 
     package init() {}

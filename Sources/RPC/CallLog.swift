@@ -2,15 +2,14 @@ package import Essentials
 package import Logging
 internal import Synchronization
 
-/// Writes a line for each call that took long, or failed by a fault of this cluster, with the id by which its client
-/// traces it.
+/// Logs slow and failed calls, with their trace ids.
 ///
-/// In trouble every call may be slow: beyond some lines a second they are only counted.
+/// During an incident every call may be slow, so calls beyond `linesPerSecond` are only counted.
 package final class CallLog: Sendable {
     private struct Second {
         var number: Int64 = 0
         var lines = 0
-        /// Those without a line since the last that had one.
+        /// The number of lines suppressed since the last logged one.
         var unlogged = 0
     }
 
@@ -39,13 +38,14 @@ package final class CallLog: Sendable {
         _ method: String, nanoseconds: Int64, caller: Caller, trace: TraceContext?
     ) {
         write(
-            .warning, "a call took long",
+            .warning, "slow request",
             Self.metadata(method, caller, trace).merging([
                 "ms": "\(nanoseconds / 1_000_000)"
             ]) { $1 })
     }
 
-    /// Calls that can't be served as they are, or not here or now, are told in detail only: their callers hear why.
+    /// Logs a failed call; client errors and transient errors only at debug level, since the caller receives the
+    /// reason.
     package func failed(
         _ method: @autoclosure () -> String, _ error: Failure, caller: Caller, trace: TraceContext?
     ) {
@@ -56,7 +56,7 @@ package final class CallLog: Sendable {
             }
         guard logger.logLevel <= level else { return }
         write(
-            level, "a call failed",
+            level, "request failed",
             Self.metadata(method(), caller, trace).merging(["reason": "\(error)"]) { $1 })
     }
 
@@ -88,7 +88,7 @@ package final class CallLog: Sendable {
         }
         guard let unlogged else { return }
         var metadata = metadata
-        if unlogged > 0 { metadata["unlogged"] = "\(unlogged)" }
+        if unlogged > 0 { metadata["suppressed"] = "\(unlogged)" }
         logger.log(level: level, text, metadata: metadata)
     }
 }

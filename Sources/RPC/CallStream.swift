@@ -1,31 +1,31 @@
 internal import HTTP2
 internal import NIOCore
 
-/// What carries one call to the server: a stream of HTTP/2, or a request of HTTP/1.1 with its answer.
+/// The transport of one server call: an HTTP/2 stream, or an HTTP/1.1 request and its response.
 ///
-/// Header fields have HTTP/2's form for both, with `:method`, `:path` and `:status`.
+/// Header fields have the HTTP/2 form in both cases, with `:method`, `:path` and `:status`.
 protocol CallStream: AnyObject {
-    /// Larger than those of all calls before it on the connection.
+    /// Greater than the id of every earlier call on the connection.
     var id: Int32 { get }
     var headers: HTTP2Headers { get }
     var isHeaderListTooLong: Bool { get }
-    /// Whether it has the trailers that gRPC needs.
+    /// Whether the stream supports the trailers that gRPC needs.
     var carriesGRPC: Bool { get }
     var isLeftByPeer: Bool { get }
-    /// Whether it still keeps its call, and will release the call's header fields when it is over.
+    /// Whether the stream still retains its call, and will release the call's header fields when it closes.
     var isAttached: Bool { get }
     var hasSentHeaders: Bool { get }
     var isWritable: Bool { get }
     var queuedBytes: Int { get }
 
-    /// Has `call` hear of the stream from now on.
+    /// Delivers the stream's events to `call` from now on.
     func attach(_ call: ServerCall)
     func consume(_ count: Int)
     func sendHeaders(_ list: HTTP2Headers, endStream: Bool)
     func send(head: UInt64, headCount: Int, _ buffers: [ByteBuffer], holding owner: AnyObject?)
     func finish(trailers: HTTP2Headers?)
     func reset(_ code: HTTP2ErrorCode)
-    /// Ends a call that was not admitted, so that nothing is kept of it.
+    /// Rejects a call that was not admitted, and releases all its state.
     func refuse(_ call: ServerCall)
 }
 
@@ -51,15 +51,15 @@ extension HTTP2Stream: CallStream {
     }
 }
 
-/// What carries the calls of one client's connection.
+/// The transport of one client connection's calls.
 protocol CallCarrier: AnyObject {
-    /// Those that are not over.
+    /// The calls in flight.
     var calls: [ServerCall] { get }
     var isBusy: Bool { get }
-    /// Has changed if a call has begun since it was last read.
+    /// A value that changes with every new call.
     var callMark: Int { get }
 
-    /// Ends the connection after so long a silence; `nil` for what is usual.
+    /// Closes the connection after `limit` without input; `nil` restores the default.
     func limitSilence(to limit: Duration?)
     /// Lets the client send `count` more bytes.
     func consume(_ count: Int)

@@ -1,12 +1,12 @@
 package import Essentials
 
-/// Finds out who calls, from the header fields alone: the body of a stranger's request is never kept.
+/// Authenticates a caller from the header fields alone, so that an unauthenticated request's body is never buffered.
 package protocol CallerCheck: Sendable {
-    /// The caller that an `authorization` header proves; a connection remembers the last one.
+    /// Authenticates an `authorization` header; a connection caches the last result.
     func identify(_ caller: Caller, authorization: String) throws(Failure) -> Caller
-    /// Whether what the caller has proved earlier still holds.
+    /// Returns whether the caller's earlier authentication is still valid.
     func isCurrent(_ caller: Caller) -> Bool
-    /// Refuses a caller who may not call `path`, whatever the request says.
+    /// Throws if the caller may not call `path`, regardless of the request body.
     func admit(_ caller: Caller, to path: String) throws(Failure)
     /// Whether the caller has yet to authenticate on a listener that requires it.
     func isUnauthenticated(_ caller: Caller) -> Bool

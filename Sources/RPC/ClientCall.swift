@@ -2,12 +2,11 @@ internal import Essentials
 internal import HTTP2
 internal import NIOCore
 
-/// One call of a client.
+/// The client side of one call.
 ///
-/// States: *waiting* for a connection; *open* on a stream; *done*. It is completed exactly once.
+/// States: *waiting* for a connection; *open* on a stream; *done*. The call completes exactly once.
 ///
-/// `@unchecked Sendable`: what callers set is constant; all else is touched on the client's event
-/// loop only.
+/// `@unchecked Sendable`: what callers set is constant; all other state is confined to the client's event loop.
 final class ClientCall: @unchecked Sendable {
     enum Sink {
         case unary(@Sendable (Result<ByteBuffer, Failure>) -> Void)
@@ -17,8 +16,8 @@ final class ClientCall: @unchecked Sendable {
 
     private enum Phase {
         case waiting
-        /// `answersBefore`: the transport's `answerCount` at the time when the request was sent.
-        case open(HTTP2Stream, answersBefore: Int)
+        /// `responsesBefore` is the transport's `responseCount` when the request was sent.
+        case open(HTTP2Stream, responsesBefore: Int)
         case done
     }
 
@@ -35,10 +34,10 @@ final class ClientCall: @unchecked Sendable {
     private var phase = Phase.waiting
     private var sink: Sink?
     private var transport: ClientTransport?
-    /// The messages of a dialogue that wait for its connection.
+    /// The messages of a bidirectional stream that wait for a connection.
     private var unsent: [[ByteBuffer]] = []
 
-    // The answer.
+    // The response.
     private var httpStatus = 0
     private var assembler = MessageFraming.Assembler()
     private var message: ByteBuffer?
@@ -46,7 +45,7 @@ final class ClientCall: @unchecked Sendable {
     private var earlyBytes = 0
     /// Bytes whose window was returned early, and which the reader's next `consume` will count once more.
     private var credit = 0
-    /// The server has refused the call once, so it was sent a second time.
+    /// Whether the call was already resent once after REFUSED_STREAM.
     private var wasRefused = false
 
     init(
@@ -76,10 +75,10 @@ final class ClientCall: @unchecked Sendable {
         self.transport = transport
     }
 
-    /// Sends the request; false if the connection takes no more streams.
+    /// Sends the request; returns `false` if the connection accepts no more streams.
     func open(on connection: HTTP2Connection, _ headers: HTTP2Headers) -> Bool {
         guard let stream = connection.open(headers, delegate: self) else { return false }
-        phase = .open(stream, answersBefore: transport?.answerCount ?? 0)
+        phase = .open(stream, responsesBefore: transport?.answerCount ?? 0)
         switch encoding {
         case .protobuf: Self.send(pieces, on: stream)
         case .json: stream.send(pieces)
@@ -90,9 +89,9 @@ final class ClientCall: @unchecked Sendable {
         return true
     }
 
-    /// Sends another message of a dialogue.
+    /// Sends another message on a bidirectional stream.
     func send(_ pieces: [ByteBuffer]) {
-        invariant(isDialogue, "another message in a call to \(path), which takes one")
+        invariant(isDialogue, "a second request message for \(path), which accepts only one")
         switch phase {
         case .waiting: unsent.append(pieces)
         case .open(let stream, _): Self.send(pieces, on: stream)
@@ -110,11 +109,11 @@ final class ClientCall: @unchecked Sendable {
     func cancel() {
         fail(
             Failure(
-                status: .cancelled, "the caller gave the call up", isUnprocessed: isUnsent),
+                status: .cancelled, "the caller cancelled the request", isUnprocessed: isUnsent),
             resetting: .cancel)
     }
 
-    /// The reader is done with `count` bytes of messages it was given.
+    /// Returns the flow-control window of `count` bytes that the reader has processed.
     func consume(_ count: Int) {
         guard count > 0, let stream else { return }
         let covered = min(count, credit)
@@ -122,7 +121,7 @@ final class ClientCall: @unchecked Sendable {
         stream.consume(count - covered)
     }
 
-    /// Nothing of the request has left.
+    /// Whether no part of the request has been sent.
     private var isUnsent: Bool { stream.map { !$0.isRequestSent } ?? true }
 
     func fail(_ error: Failure, resetting code: HTTP2ErrorCode? = nil) {
@@ -137,7 +136,7 @@ final class ClientCall: @unchecked Sendable {
         phase = .done
         self.sink = nil
         unsent = []
-        // The server answered before it had the whole request, so it does not want the rest.
+        // The server responded before it had the whole request, so it does not need the rest.
         if let stream, stream.queuedBytes > 0 || isDialogue { stream.reset(.cancel) }
         transport?.done(self)
         transport = nil
@@ -156,8 +155,8 @@ final class ClientCall: @unchecked Sendable {
 extension ClientCall: Expiring {
     func expire() {
         let isUnsent = isUnsent
-        if let transport, let timeout, case .open(let stream, let answersBefore) = phase,
-            let connection = stream.connection, transport.answerCount == answersBefore
+        if let transport, let timeout, case .open(let stream, let responsesBefore) = phase,
+            let connection = stream.connection, transport.answerCount == responsesBefore
         {
             transport.missedAnswer(after: timeout, on: connection)
         }
@@ -165,8 +164,8 @@ extension ClientCall: Expiring {
             Failure(
                 status: .deadlineExceeded, code: .requestTimedOut,
                 isUnsent
-                    ? "the call could not be sent to \(transport?.address ?? "the node") in time"
-                    : "no answer from \(transport?.address ?? "the node") in time",
+                    ? "the request could not be sent to \(transport?.address ?? "the node") in time"
+                    : "no response from \(transport?.address ?? "the node") in time",
                 isUnprocessed: isUnsent),
             resetting: .cancel)
     }
@@ -176,7 +175,7 @@ extension ClientCall: HTTP2StreamDelegate {
     func streamReceivedHeaders(_ stream: HTTP2Stream) {
         transport?.heardAnswer()
         guard httpStatus == 0 else { return }
-        // An interim answer (1xx) says nothing; the real one follows.
+        // Skip interim (1xx) responses.
         guard let status = stream.headers[":status"].flatMap({ Int($0) }), status >= 200 else {
             return
         }
@@ -254,7 +253,7 @@ extension ClientCall: HTTP2StreamDelegate {
             onMessage(next)
             if isDone { return }
         }
-        // A message larger than the window would never be complete if its reader had to return it.
+        // A message larger than the window could never complete if only its reader returned the window.
         guard assembler.announcedBytes > (transport?.limits.streamWindow ?? 0) / 2 else { return }
         let early = assembler.heldBytes - earlyBytes
         stream.consume(early)
@@ -287,7 +286,7 @@ extension ClientCall: HTTP2StreamDelegate {
         case .unary where message != nil && !assembler.isInsideMessage:
             complete(.success(message ?? ByteBuffer()))
         case .stream, .unary, nil:
-            fail(Failure(status: .internalError, "the answer ends before its message does"))
+            fail(Failure(status: .internalError, "the response has no complete message"))
         }
     }
 
@@ -298,10 +297,10 @@ extension ClientCall: HTTP2StreamDelegate {
         let address = transport?.address ?? "the node"
         switch end {
         case .complete:
-            fail(Failure(status: .unknown, "\(address) ended the call without an answer"))
+            fail(Failure(status: .unknown, "\(address) closed the stream without a response"))
         case .reset(.refusedStream) where !wasRefused && !isDialogue:
-            // The server has certainly not processed the call, so sending it again is safe. This happens
-            // before a server's settings arrive, and around a GOAWAY.
+            // REFUSED_STREAM guarantees that the server has not processed the call, so a retry is safe. This happens
+            // before the server's SETTINGS arrive, and around a GOAWAY.
             wasRefused = true
             phase = .waiting
             transport?.wait(self)
@@ -309,24 +308,27 @@ extension ClientCall: HTTP2StreamDelegate {
             fail(
                 Failure(
                     status: .unavailable, code: .networkException,
-                    "\(address) takes no more calls on this connection; send it again",
+                    "\(address) accepts no more requests on this connection; retry",
                     isUnprocessed: true))
         case .reset(let code):
             fail(
                 Failure(
                     status: code == .cancel ? .cancelled : .unavailable, code: .networkException,
-                    "\(address) reset the call (HTTP/2 error \(code.rawValue))"))
+                    "\(address) reset the stream (HTTP/2 error \(code.rawValue))"))
         case .connectionLost:
-            // A listener closes a connection that is not as it wants it without a word.
+            // A listener silently closes a connection that does not meet its TLS requirements.
             let wanted =
-                transport?.credentials.tls == nil ? "TLS" : "another certificate of this client"
-            let hint = transport?.answerCount == 0 ? "; if that goes on, it may want \(wanted)" : ""
+                transport?.credentials.tls == nil ? "TLS" : "a different client certificate"
+            let hint =
+                transport?.answerCount == 0
+                ? "; if this persists, the node may require \(wanted)" : ""
             fail(
                 Failure(
                     status: .unavailable, code: .networkException,
                     isUnsent
-                        ? "the connection to \(address) was lost before the call was sent"
-                        : "the connection to \(address) was lost before the answer came" + hint,
+                        ? "the connection to \(address) was lost before the request was sent"
+                        : "the connection to \(address) was lost before the response arrived"
+                            + hint,
                     isUnprocessed: isUnsent))
         }
     }

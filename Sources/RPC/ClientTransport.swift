@@ -9,18 +9,16 @@ internal import Port
     internal import Glibc
 #endif
 
-/// A client's connection and the calls that wait for one.
+/// Manages a client's connection and the calls that wait for it.
 ///
-/// States: *idle*, until a call wants a connection; *connecting*; *connected*, which ends with the
-/// connection or with its GOAWAY (calls on it go on); *backing off* after a failed attempt; *closed*.
+/// States: *idle*, until a call needs a connection; *connecting*; *connected*, until the connection closes or receives
+/// GOAWAY (its open calls continue); *backing off* after a failed attempt; *closed*.
 ///
-/// When packets vanish silently, TCP sends again ever more rarely, and goes on long after the network is
-/// mended. So a connection on which a call got no answer in time takes no new calls: the next one begins
-/// another connection, which is there as soon as the network is. Other calls still get their answers on
-/// the old one. In the same way another connection begins when the peer takes no more calls on this one, and none of
-/// them ends.
+/// When packets are silently dropped, TCP's retransmission backoff lasts long after the network has recovered. So a
+/// connection on which a call timed out accepts no new calls: the next call opens a new connection, while earlier calls
+/// finish on the old one. A new connection is also opened when the old one stays at the peer's stream limit.
 ///
-/// `@unchecked Sendable`: all state is touched on `eventLoop` only.
+/// `@unchecked Sendable`: all state is confined to `eventLoop`.
 final class ClientTransport: @unchecked Sendable {
     private enum State {
         case idle
@@ -42,39 +40,34 @@ final class ClientTransport: @unchecked Sendable {
 
     private var state = State.idle
     private var waiting = CircularBuffer<ClientCall>()
-    /// Attempts to connect that failed since a peer last spoke HTTP/2 with this client.
+    /// The failed connection attempts since the last successful HTTP/2 handshake.
     private var failures = 0
-    /// Rises with each part of an answer to any call.
-    ///
-    /// If it has not changed since a call was sent, the peer has been silent all that time.
+    /// Incremented for each part of any response; if it is unchanged since a call was sent, the peer has been silent.
     private(set) var answerCount = 0
-    /// The last connection that was given up because a call got no answer; earlier calls still wait for
-    /// theirs on it.
+    /// The last connection that was retired after a timeout; earlier calls still wait on it.
     private var suspect: HTTP2Connection?
-    /// Whether the next connection has to show that the peer can be reached at all.
+    /// Whether the peer may be unreachable, which shortens the next connect timeout.
     private var hasLostContact = false
-    /// Connections that take no new calls and end with their last one.
+    /// Connections that accept no new calls, and close after their last one.
     private var draining: [HTTP2Connection] = []
-    /// How many calls the peer takes on a new connection, until it says so there: as many as on the last one.
+    /// The last connection's stream limit, assumed for a new one until its SETTINGS arrive.
     private var maxOpenStreams = 100
-    /// `makeRoomSoon` was called, and has not looked yet.
     private var isRoomDue = false
-    /// How often to make sure that the peer hears of this end.
+    /// The interval of the PINGs of `confirmContact`.
     private var contactPace: Duration?
     /// The unchanging header fields of each method.
     private var templates: [String: HTTP2Headers] = [:]
 
-    /// Calls that are not done.
+    /// The number of calls in flight.
     private var running = 0
-    /// The client was dropped, so there will be no new calls; the connection is closed with the last running
-    /// one.
+    /// Whether the client was deallocated; the connection then closes after the last call.
     private var isAbandoned = false
 
     private static let backoff = Backoff(
         initial: .milliseconds(100), limit: .seconds(1), jitter: 0.5)
-    /// A peer that answered before answers an attempt to connect within this, or its packets are lost.
+    /// The connect timeout for a peer that responded before; a longer wait means that packets are lost.
     private static let reconnectTimeout = Duration.seconds(1)
-    /// If a call with a shorter timeout gets no answer, that proves nothing about its connection.
+    /// A call with a shorter timeout proves nothing about its connection by timing out.
     private static let leastSilence = Duration.milliseconds(250)
     private static let maxTemplates = 256
 
@@ -110,14 +103,14 @@ final class ClientTransport: @unchecked Sendable {
         wait(call)
     }
 
-    /// Lets the call wait for room, or for a connection.
+    /// Queues the call until a connection and a stream are available.
     func wait(_ call: ClientCall) {
         guard waiting.count < limits.maxWaitingCalls else {
             refuse(
                 call,
                 Failure(
                     status: .resourceExhausted, code: .throttlingQuotaExceeded,
-                    "\(waiting.count) calls wait for a connection to \(address) already",
+                    "\(waiting.count) requests are already waiting for a connection to \(address)",
                     isUnprocessed: true))
             return
         }
@@ -129,7 +122,7 @@ final class ClientTransport: @unchecked Sendable {
         }
     }
 
-    /// Fails the call in a later turn, so that no completion runs inside the call that starts it.
+    /// Fails the call asynchronously, so that its completion never runs inside `start`.
     private func refuse(_ call: ClientCall, _ error: Failure) {
         eventLoop.execute { call.fail(error) }
     }
@@ -150,12 +143,12 @@ final class ClientTransport: @unchecked Sendable {
         for connection in openConnections { connection.confirmContact(within: interval) }
     }
 
-    /// Of several connections the one that was silent for longest counts, as each may carry calls.
+    /// The oldest last contact of all open connections, since each may carry calls.
     var lastContact: NIODeadline? { openConnections.compactMap(\.lastContact).min() }
 
     var silentSince: NIODeadline? { openConnections.compactMap(\.silentSince).min() }
 
-    /// How quickly the newest connection's peer answers PINGs.
+    /// The PING round-trip time of the newest connection.
     var contactDelay: Duration? {
         if case .connected(let connection) = state { connection.contactDelay } else { nil }
     }
@@ -192,7 +185,7 @@ final class ClientTransport: @unchecked Sendable {
         }
     }
 
-    /// Begins another connection if the call that has waited for longest gets no room for some time.
+    /// Opens a new connection if the oldest waiting call gets no stream within `maxStreamWait`.
     private func makeRoomSoon() {
         guard !isRoomDue, let first = waiting.first else { return }
         isRoomDue = true
@@ -204,7 +197,7 @@ final class ClientTransport: @unchecked Sendable {
             guard next === first, !next.isDone, connection.hasPeerSettings else {
                 return self.makeRoomSoon()
             }
-            // This also tells this transport that the connection takes no new calls.
+            // This also notifies the transport that the connection accepts no new calls.
             connection.shutDownGracefully()
         }
     }
@@ -251,17 +244,17 @@ final class ClientTransport: @unchecked Sendable {
 
     func heardAnswer() { answerCount &+= 1 }
 
-    /// A call got no answer in time, and nothing else has come since it was sent.
+    /// Retires the connection after a call timed out and no response at all has arrived since it was sent.
     func missedAnswer(after timeout: Duration, on connection: HTTP2Connection) {
         guard case .connected(let current) = state, current === connection,
             timeout >= Self.leastSilence,
-            // A peer that is only slow is not given one connection after the other.
+            // Do not open connection after connection to a peer that is merely slow.
             suspect == nil
         else { return }
-        logger.debug("no answer in time; connecting anew", metadata: ["to": "\(address)"])
+        logger.debug("request timed out; reconnecting", metadata: ["to": "\(address)"])
         suspect = connection
         hasLostContact = true
-        // This also tells this transport that the connection takes no new calls.
+        // This also notifies the transport that the connection accepts no new calls.
         connection.shutDownGracefully()
     }
 
@@ -296,7 +289,8 @@ final class ClientTransport: @unchecked Sendable {
         }
     }
 
-    /// Calls wait for the end of the handshake, so that they hear why it has failed, and that nothing was sent.
+    /// Completes the TLS handshake before sending calls, so that a failure reports its reason and that nothing was
+    /// sent.
     private func secure(_ channel: any Channel) {
         guard let tls = credentials.tls?() else { return connected(channel) }
         let handshake = eventLoop.makePromise(of: String?.self)
@@ -376,7 +370,7 @@ final class ClientTransport: @unchecked Sendable {
         connect()
     }
 
-    /// Forgets earlier failures: the next call tries to connect at once.
+    /// Resets the backoff, so that the next call connects at once.
     func resetBackoff() {
         failures = 0
         guard case .backingOff(let timer) = state else { return }
@@ -419,7 +413,7 @@ extension ClientTransport: HTTP2ConnectionDelegate {
             state = .idle
             connectIfWanted()
         } else {
-            // The server's settings have come: it speaks HTTP/2 and is of use.
+            // The server's SETTINGS have arrived, so the connection works.
             failures = 0
             hasLostContact = false
             maxOpenStreams = connection.maxOpenStreams
@@ -437,7 +431,7 @@ extension ClientTransport: HTTP2ConnectionDelegate {
         let wasSuspect = suspect === connection
         if wasSuspect { suspect = nil }
         if case .closed = state { return }
-        logger.debug("a connection ended", metadata: ["to": "\(address)", "reason": "\(end)"])
+        logger.debug("connection closed", metadata: ["to": "\(address)", "reason": "\(end)"])
         if case .connected(let current) = state, current === connection {
             if connection.hasPeerSettings {
                 state = .idle
@@ -446,8 +440,8 @@ extension ClientTransport: HTTP2ConnectionDelegate {
                 backOff()
             }
         }
-        // Another connection has taken the place of a suspect one, and it will show whether the peer is lost.
-        // Nor is a peer lost that has asked for a new connection, as for new certificates, which is under way.
+        // A suspect connection's replacement will show whether the peer is lost. Nor is it a disconnect if the peer
+        // asked for a new connection, as after a certificate rotation, and that connection is being opened.
         let isReplaced =
             switch state {
             case .connecting, .connected: wasDraining && end == .local

@@ -2,7 +2,7 @@ internal import Essentials
 internal import NIOCore
 internal import SwiftProtobuf
 
-/// The partition's leader in a failed call: one JSON object, in gRPC's trailer `millrace-leader` and in Connect's
+/// The leader hint of a failed call: a JSON object, in the gRPC trailer `millrace-leader` or in Connect's error
 /// details.
 extension CurrentLeader {
     static let trailer = "millrace-leader"
@@ -22,7 +22,7 @@ extension CurrentLeader {
         self.init(object)
     }
 
-    /// `nil` for what is not an address, or is no leader at all.
+    /// Returns `nil` unless the object has a valid leader id, epoch and address.
     init?(_ object: Google_Protobuf_Struct) {
         func number(_ name: String) -> Int32? {
             object.fields[name].flatMap { Int32(exactly: $0.numberValue) }

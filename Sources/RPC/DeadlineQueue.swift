@@ -1,6 +1,6 @@
 internal import NIOCore
 
-/// Something that must end by a moment.
+/// An item with a deadline.
 protocol Expiring: AnyObject {
     var deadline: NIODeadline? { get }
     /// Its index in the queue; -1 while it is in none.
@@ -8,19 +8,18 @@ protocol Expiring: AnyObject {
     func expire()
 }
 
-/// The deadlines of one connection's calls, behind one timer.
+/// The deadlines of one connection's calls, sharing one timer.
 ///
-/// Most calls end long before their deadline, so adding and removing take constant time: the timer is armed
-/// for the earliest deadline seen, and looks through all of them when it fires. A heap would have to search
-/// for a call to remove it, or keep the memory of every answered call until its deadline. The timer keeps the
-/// queue alive until `cancelAll`.
+/// Most calls complete long before their deadline, so adding and removing take constant time: the timer is armed for
+/// the earliest deadline, and scans all calls when it fires. A heap would have to search for a call to remove it, or
+/// retain every completed call until its deadline. The timer keeps the queue alive until `cancelAll`.
 final class DeadlineQueue: @unchecked Sendable {
-    // All state is touched on `eventLoop` only.
+    // All state is confined to `eventLoop`.
     private let eventLoop: any EventLoop
     private var waiting: [any Expiring] = []
     private var armedFor: NIODeadline?
     private var timer: Scheduled<Void>?
-    /// A call may end so much after its deadline, which bounds how often all of them are looked through.
+    /// How late a call may expire, which bounds the frequency of scans.
     private static let resolution = TimeAmount.milliseconds(5)
 
     init(eventLoop: any EventLoop) {

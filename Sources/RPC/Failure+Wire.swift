@@ -4,7 +4,7 @@ package import NIOCore
 internal import SwiftProtobuf
 
 extension Failure {
-    /// Trailers must stay within what a client takes of header fields.
+    /// Keeps the trailers within a client's header size limit.
     private static let maxMessageBytes = 4096
 
     /// Appends the error as gRPC's trailers.
@@ -21,7 +21,7 @@ extension Failure {
         }
     }
 
-    /// The error that gRPC's trailers carry; `nil` if they say OK.
+    /// Returns the error in gRPC trailers; `nil` if the status is OK.
     static func fromTrailers(_ list: HTTP2Headers) -> Failure? {
         guard let text = list["grpc-status"], let number = Int(text) else {
             return Failure(
@@ -53,10 +53,10 @@ extension Failure {
         return buffer
     }
 
-    /// Reads an error answer in Connect's form; an unreadable one is judged by its HTTP status.
+    /// Parses a Connect error response, falling back to its HTTP status if the body is malformed.
     init(json: ByteBuffer, httpStatus: Int) {
         self.init(
-            status: Status(httpStatus: httpStatus), "the server answered HTTP status \(httpStatus)")
+            status: Status(httpStatus: httpStatus), "the server returned HTTP status \(httpStatus)")
         guard let body = try? Google_Protobuf_Struct(jsonUTF8Bytes: ProtobufBytes(json)) else {
             return
         }
@@ -101,7 +101,7 @@ enum PercentCoding {
                 break
             }
         }
-        // HTTP/2 takes no value that starts or ends with a space.
+        // HTTP/2 forbids a leading or trailing space in a value.
         if bytes.first == space { bytes.replaceSubrange(..<1, with: Array("%20".utf8)) }
         if bytes.last == space {
             bytes.replaceSubrange((bytes.count - 1)..., with: Array("%20".utf8))
@@ -115,7 +115,7 @@ enum PercentCoding {
         bytes += [UInt8(ascii: "%"), digit(byte >> 4), digit(byte & 0xf)]
     }
 
-    /// Undoes `encode`; what is not a valid escape is kept as it is.
+    /// Reverses `encode`; invalid escapes are left unchanged.
     static func decode(_ text: String) -> String {
         let source = Array(text.utf8)
         var bytes: [UInt8] = []

@@ -1,6 +1,6 @@
 internal import NIOCore
 
-/// `grpc.health.v1.Health/Check`: a process that answers at all is serving.
+/// `grpc.health.v1.Health/Check`, which reports SERVING whenever the process responds.
 enum HealthService {
     static let checkPath = "/grpc.health.v1.Health/Check"
 

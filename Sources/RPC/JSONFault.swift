@@ -2,23 +2,22 @@ internal import Essentials
 internal import NIOCore
 internal import SwiftProtobuf
 
-/// The innermost value that keeps a JSON text from being a message, found by reading the message with only
-/// one member or element at a time.
+/// The innermost JSON value that fails to decode, found by decoding one member or element at a time.
 struct JSONFault {
-    /// Such as `changes[0].operation`; empty for the message itself.
+    /// The value's path, such as `changes[0].operation`; empty for the message itself.
     private(set) var place = ""
     /// The value's own text.
     private(set) var value: ByteBuffer
-    /// What stands around the value.
+    /// The JSON text around the value.
     private var head = ""
     private var tail = ""
 
-    /// Larger texts, and values that lie deeper, are not looked into: each level is read once more.
+    /// Limits on the search, since each level is parsed again.
     private static let maxBytes = 16 << 10
     private static let maxDepth = 8
 
-    /// - Returns: `nil` if that takes too long, or no single value is at fault.
-    /// - Throws: what is wrong with the text if it is no JSON at all.
+    /// - Returns: `nil` if the text is too large, or no single value is at fault.
+    /// - Throws: the syntax error if the text is not JSON.
     init?<M: Message>(in text: ByteBuffer, of type: M.Type) throws(Failure) {
         value = try JSONReader.read(text) { reader throws(Failure) in try reader.readText() }
         guard text.readableBytes <= Self.maxBytes else { return nil }

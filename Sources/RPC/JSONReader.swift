@@ -14,32 +14,32 @@ package struct JSONReader {
         case null
     }
 
-    /// The most objects and arrays inside each other.
+    /// The maximum nesting depth of objects and arrays.
     package static let maxDepth = 100
     /// The longest name of a member that `readObject` accepts.
     private static let maxNameBytes = 1_024
 
     private let text: ByteBuffer
-    /// Those of `text`; valid as long as `read` runs.
+    /// The bytes of `text`; valid only during `read`.
     private let bytes: UnsafeRawBufferPointer
     private var position = 0
     private var depth = 0
-    /// The white space outside strings that has been passed over.
+    /// The number of whitespace bytes skipped outside strings.
     private var spaceCount = 0
 
-    /// Has `body` read the one value that `text` consists of.
+    /// Calls `body` to read the single value in `text`.
     package static func read<Value>(
         _ text: ByteBuffer, _ body: (inout JSONReader) throws(Failure) -> Value
     ) throws(Failure) -> Value {
         try text.withUnsafeReadableBytes { bytes throws(Failure) in
             guard bytes.isUTF8 else {
-                throw Failure(.invalidRequest, "the request is not UTF-8, which JSON has to be")
+                throw Failure(.invalidRequest, "the request is not UTF-8, which JSON requires")
             }
             var reader = JSONReader(text: text, bytes: bytes)
             let value = try body(&reader)
             reader.skipSpace()
             guard reader.position == bytes.count else {
-                throw reader.syntaxError("nothing may follow the value")
+                throw reader.syntaxError("unexpected text after the value")
             }
             return value
         }
@@ -52,7 +52,7 @@ package struct JSONReader {
 
     // MARK: Values
 
-    /// What the next value is.
+    /// Returns the kind of the next value.
     package mutating func peek() throws(Failure) -> Kind {
         skipSpace()
         switch byte {
@@ -66,7 +66,7 @@ package struct JSONReader {
         }
     }
 
-    /// Shows `member` the name of each member; it has to read or skip the value.
+    /// Calls `member` with each member's name; it must read or skip the value.
     package mutating func readObject(
         _ member: (inout JSONReader, String) throws(Failure) -> Void
     ) throws(Failure) {
@@ -81,7 +81,7 @@ package struct JSONReader {
         }
     }
 
-    /// Has `element` read or skip each element.
+    /// Calls `element` for each element, which it must read or skip.
     package mutating func readArray(
         _ element: (inout JSONReader) throws(Failure) -> Void
     ) throws(Failure) {
@@ -96,7 +96,7 @@ package struct JSONReader {
         return hasEscapes ? try unescape(range) : slice(range)
     }
 
-    /// The text of the next value as it was written, but for white space outside strings.
+    /// Returns the source text of the next value, without whitespace outside strings.
     package mutating func readText() throws(Failure) -> ByteBuffer {
         skipSpace()
         let start = position
@@ -124,7 +124,7 @@ package struct JSONReader {
         }
     }
 
-    // MARK: Parts
+    // MARK: Tokens
 
     /// The next byte; 0, which is in no valid text, at the end.
     private var byte: UInt8 { position < bytes.count ? bytes[position] : 0 }
@@ -147,7 +147,7 @@ package struct JSONReader {
     ) throws(Failure) {
         depth += 1
         guard depth <= Self.maxDepth else {
-            throw syntaxError("more than \(Self.maxDepth) objects and arrays lie inside each other")
+            throw syntaxError("objects and arrays are nested more than \(Self.maxDepth) deep")
         }
         position += 1
         skipSpace()
@@ -177,7 +177,7 @@ package struct JSONReader {
 
     private mutating func skipWord(_ word: StaticString) throws(Failure) {
         let isThere = word.withUTF8Buffer { bytes[position...].starts(with: $0) }
-        guard isThere else { throw syntaxError("a value is missing; text stands in double quotes") }
+        guard isThere else { throw syntaxError("a value is missing; strings need double quotes") }
         position += word.utf8CodeUnitCount
     }
 
@@ -197,7 +197,7 @@ package struct JSONReader {
         guard position > start else { throw syntaxError("a digit is missing") }
     }
 
-    /// Passes over a string; returns where its characters lie.
+    /// Skips a string, and returns the range of its contents.
     private mutating func scanString() throws(Failure) -> (range: Range<Int>, hasEscapes: Bool) {
         position += 1
         let start = position
@@ -212,13 +212,12 @@ package struct JSONReader {
                 position += 1
                 try skipEscape()
             case 0..<0x20:
-                throw syntaxError(
-                    "a string has a control character, such as a line's end, as it is")
+                throw syntaxError("a string has an unescaped control character, such as a newline")
             default:
                 position += 1
             }
         }
-        throw syntaxError("a string has no end")
+        throw syntaxError("a string is not terminated")
     }
 
     private mutating func skipEscape() throws(Failure) {
@@ -235,7 +234,7 @@ package struct JSONReader {
             UInt8(ascii: "f"), UInt8(ascii: "n"), UInt8(ascii: "r"), UInt8(ascii: "t"):
             position += 1
         default:
-            throw syntaxError("a string has a backslash that escapes nothing")
+            throw syntaxError("a string has an invalid escape sequence")
         }
     }
 
@@ -243,7 +242,7 @@ package struct JSONReader {
         text.getSlice(at: text.readerIndex + range.lowerBound, length: range.count) ?? ByteBuffer()
     }
 
-    /// The characters of the string that lies at `range`, whose escapes are known to be well formed.
+    /// Unescapes the string at `range`, whose escapes are known to be well formed.
     private mutating func unescape(_ range: Range<Int>) throws(Failure) -> ByteBuffer {
         let escaped = UnsafeRawBufferPointer(rebasing: bytes[range])
         var output = ByteBuffer()
@@ -255,7 +254,7 @@ package struct JSONReader {
         }
         guard let unpairedSurrogate else { return output }
         position = range.lowerBound + unpairedSurrogate
-        throw syntaxError("a string has half of a surrogate pair, which is no character")
+        throw syntaxError("a string has half of a surrogate pair")
     }
 
     private func withoutSpace(_ range: Range<Int>) -> ByteBuffer {
@@ -266,7 +265,7 @@ package struct JSONReader {
         return output
     }
 
-    /// An error that says where the text breaks JSON's rules.
+    /// Returns a syntax error with the current line and column.
     private func syntaxError(_ flaw: String) -> Failure {
         let before = bytes[..<position]
         let line = before.count { $0 == 0x0a } + 1

@@ -1,11 +1,10 @@
 internal import Essentials
 internal import NIOCore
 
-/// gRPC's five bytes before each message: a flag for compression and the length.
+/// gRPC's five-byte message prefix: a compression flag and the length.
 enum MessageFraming {
     static let prefixBytes = 5
-    /// The most memory that is taken for a message before any of it has arrived: its announced length may be
-    /// a lie.
+    /// The most memory allocated for a message before it arrives, since its announced length is untrusted.
     private static let firstReservation = 1 << 20
 
     /// The prefix of a message of `count` bytes, in memory order.
@@ -21,7 +20,7 @@ enum MessageFraming {
         case noMemory
     }
 
-    /// Puts messages together from the bytes of a stream; each byte is copied once.
+    /// Reassembles messages from a stream's bytes, copying each byte once.
     struct Assembler {
         private var prefix: UInt64 = 0
         private var prefixCount = 0
@@ -36,9 +35,10 @@ enum MessageFraming {
         /// The announced length of the message that is not complete.
         var announcedBytes: Int { message.readableBytes + missing }
 
-        /// Takes bytes off the front of `bytes`; returns a message when one is complete.
+        /// Consumes bytes from the front of `bytes`, and returns a message once it is complete.
         ///
-        /// - Parameter admit: is asked with the length of each message before memory is taken for it.
+        /// - Parameter admit: called with each message's length before memory is allocated (X1: admit before
+        ///   allocating).
         mutating func next(
             _ bytes: inout UnsafeRawBufferPointer, maxMessageBytes: Int,
             admit: (Int) -> Bool = { _ in true }
@@ -81,13 +81,13 @@ enum MessageFraming {
 }
 
 extension Failure {
-    /// What is wrong with a message of the peer's, in words for whoever wrote it.
+    /// Describes a framing error for the peer that sent the message.
     init(_ failure: MessageFraming.Failure, maxMessageBytes: Int) {
         switch failure {
         case .compressed:
             self.init(
                 status: .unimplemented, code: .unsupportedCompressionType,
-                "messages are not compressed here; turn gRPC compression off, "
+                "compressed gRPC messages are not supported; turn gRPC compression off, "
                     + "and compress record batches instead")
         case .badFlag(let flag):
             self.init(

@@ -2,7 +2,7 @@ package import Essentials
 package import NIOCore
 package import SwiftProtobuf
 
-/// How the message of a call is written.
+/// The encoding of a call's messages.
 package enum PayloadEncoding: Sendable, Hashable {
     case protobuf
     /// Protobuf's JSON mapping.
@@ -18,7 +18,7 @@ extension PayloadEncoding {
             switch self {
             case .protobuf: return try M(serializedBytes: ProtobufBytes(bytes))
             case .json:
-                // An empty body is an empty message: `curl -X POST` alone should do.
+                // An empty body is an empty message, so that a bare `curl -X POST` works.
                 if bytes.readableBytes == 0 { return M() }
                 return try M(jsonUTF8Bytes: ProtobufBytes(bytes))
             }
@@ -29,7 +29,7 @@ extension PayloadEncoding {
         }
     }
 
-    /// - Throws: `internalError`: when a message of this process can't be written, this process is at fault.
+    /// - Throws: `internalError`, since a failure to encode is this process's fault.
     package func encode(_ message: some Message) throws(Failure) -> ByteBuffer {
         do {
             switch self {
@@ -43,11 +43,11 @@ extension PayloadEncoding {
         } catch {
             throw Failure(
                 status: .internalError, code: .unknownServerError,
-                "can't write a \(type(of: message).protoMessageName): \(error)")
+                "can't encode a \(type(of: message).protoMessageName): \(error)")
         }
     }
 
-    /// - Throws: what is wrong with a text that is no JSON at all.
+    /// - Throws: the syntax error if the text is not JSON.
     private func describe<M: Message>(
         _ error: any Error, in text: ByteBuffer, as type: M.Type
     ) throws(Failure) -> String {
@@ -56,8 +56,9 @@ extension PayloadEncoding {
         if case .unknownField(let name)? = error {
             return "unknown field \"\(fault?.place ?? name)\""
         }
-        guard let fault else { return error.map { "\($0)" } ?? "it can't be read" }
-        let value = fault.value.readableBytes <= 60 ? String(buffer: fault.value) : "what is given"
+        guard let fault else { return error.map { "\($0)" } ?? "it can't be decoded" }
+        let value =
+            fault.value.readableBytes <= 60 ? String(buffer: fault.value) : "the given value"
         let expected =
             switch error {
             case .malformedNumber?, .numberRange?: "a number in range"
@@ -66,7 +67,7 @@ extension PayloadEncoding {
             case .malformedMap?: "an object"
             case .unrecognizedEnumValue?: "one of the names that the .proto file lists"
             default:
-                "of the type that the .proto file says"
+                "of the type that the .proto file declares"
             }
         return "`\(fault.place)` has to be \(expected), not \(value)"
     }

@@ -17,7 +17,7 @@ package struct ProtobufReader {
         self.buffer = buffer
     }
 
-    /// The next field; `nil` at the end, or where the bytes make no sense (`isMalformed`).
+    /// Returns the next field; `nil` at the end, or on malformed input (see `isMalformed`).
     package mutating func nextField() -> (number: Int, value: Value)? {
         guard buffer.readableBytes > 0, !isMalformed else { return nil }
         guard let tag = readVarint(), let value = readValue(wireType: tag & 7) else {

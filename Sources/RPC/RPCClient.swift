@@ -5,10 +5,9 @@ package import NIOCore
 package import SwiftProtobuf
 internal import Synchronization
 
-/// Calls to one address, over one HTTP/2 connection that is opened when the first call wants it.
+/// An RPC client for one address, whose HTTP/2 connection is opened by the first call.
 ///
-/// Usable from any thread; what it calls back runs on `eventLoop`. Calls made together from another
-/// thread reach the loop in one hop.
+/// Thread-safe; callbacks run on `eventLoop`. Calls made together from another thread reach the loop in one hop.
 package final class RPCClient: Sendable {
     private enum Command {
         case start(ClientCall)
@@ -21,8 +20,7 @@ package final class RPCClient: Sendable {
         case close
     }
 
-    /// What other threads want done on the event loop; a lock, because they add to it while the loop takes
-    /// from it.
+    /// Commands from other threads for the event loop; locked, because they append while the loop drains.
     private final class Mailbox: Sendable {
         let commands = Mutex<[Command]>([])
     }
@@ -65,12 +63,12 @@ package final class RPCClient: Sendable {
         set { disconnectHandler.body.withLock { $0 = newValue } }
     }
 
-    /// Calls a unary method with one message made of `pieces`, sent without being joined.
+    /// Calls a unary method with one message, whose `buffers` are sent without being joined.
     ///
     /// - Parameters:
-    ///   - encoding: `json` sends the pieces as a JSON body, and gives back the answer's JSON.
-    ///   - headers: more request headers; names in lower case.
-    ///   - completion: called once, on the loop; if this is called on the loop, never before it has returned.
+    ///   - encoding: `json` sends a JSON body, and returns the response's JSON.
+    ///   - headers: additional request headers, with lower-case names.
+    ///   - completion: called once, on the loop; if this method is called on the loop, never before it returns.
     @discardableResult
     package func unary(
         _ path: String, _ pieces: [ByteBuffer], encoding: PayloadEncoding = .protobuf,
@@ -84,11 +82,11 @@ package final class RPCClient: Sendable {
         return CallToken { self.perform(.cancel(call)) }
     }
 
-    /// Calls a unary method and decodes its answer; cancelled with its task.
-    package func call<Request: Message, Answer: Message>(
-        _ path: String, _ request: Request, returning: Answer.Type = Answer.self,
+    /// Calls a unary method and decodes its response; cancelling the task cancels the call.
+    package func call<Request: Message, Response: Message>(
+        _ path: String, _ request: Request, returning: Response.Type = Response.self,
         timeout: Duration, headers: [(String, String)] = []
-    ) async throws(Failure) -> Answer {
+    ) async throws(Failure) -> Response {
         let body = try PayloadEncoding.protobuf.encode(request)
         let token = Mutex<CallToken?>(nil)
         let result = await withTaskCancellationHandler {
@@ -105,22 +103,22 @@ package final class RPCClient: Sendable {
         }
         let answer = try result.get()
         do {
-            return try Answer(serializedBytes: ProtobufBytes(answer))
+            return try Response(serializedBytes: ProtobufBytes(answer))
         } catch {
             throw Failure(
                 status: .internalError,
-                "the answer of \(host):\(port) is not a \(Answer.protoMessageName): \(error)")
+                "the response from \(host):\(port) is not a \(Response.protoMessageName): \(error)")
         }
     }
 
-    /// Calls a server-streaming method with one message made of `pieces`.
+    /// Calls a server-streaming method with one message made of `buffers`.
     ///
     /// - Parameters:
-    ///   - isDialogue: whether `ClientStream.send` may send more.
-    ///   - timeout: how long the whole stream may last; `nil` for no limit.
-    ///   - onMessage: called for each message. Its bytes count against the stream's window until
-    ///     `ClientStream.consume` returns them; a reader that holds back stops the server.
-    ///   - onEnd: called once, with `nil` after a good end.
+    ///   - isBidirectional: whether `ClientStream.send` may send more messages.
+    ///   - timeout: the limit for the whole stream; `nil` for none.
+    ///   - onMessage: called for each message. Its bytes count against the stream's window until `ClientStream.consume`
+    ///     returns them, so a slow reader applies backpressure to the server.
+    ///   - onEnd: called once, with `nil` on success.
     package func serverStream(
         _ path: String, _ pieces: [ByteBuffer], headers: [(String, String)] = [],
         timeout: Duration? = nil, isDialogue: Bool = false,
@@ -138,12 +136,12 @@ package final class RPCClient: Sendable {
             onSend: { self.perform(.send(call, $0)) })
     }
 
-    /// Lets the next call try to connect at once, however often that failed before.
+    /// Resets the reconnect backoff, so that the next call connects at once.
     package func resetBackoff() {
         perform(.resetBackoff)
     }
 
-    /// Sends a PING at that pace while there is a connection, whatever else travels.
+    /// Sends a PING every `interval` while there is a connection, regardless of other traffic.
     package func confirmContact(every interval: Duration) {
         perform(.confirmContact(interval))
     }
@@ -156,7 +154,7 @@ package final class RPCClient: Sendable {
         transport.confirmContact(within: interval)
     }
 
-    /// Since when the peer has sent nothing at all though it owes an answer to such a PING; `nil` if it owes none.
+    /// Since when the peer has been silent with a PING outstanding; `nil` if none is outstanding.
     ///
     /// On the event loop only.
     package var silentSince: NIODeadline? {
@@ -164,17 +162,16 @@ package final class RPCClient: Sendable {
         return transport.silentSince
     }
 
-    /// When the newest of these PINGs that was answered had been sent; `nil` without a connection, or an answer.
+    /// The send time of the newest acknowledged PING; `nil` without a connection or an acknowledgement.
     ///
-    /// The peer has certainly heard of this client since. If a second connection takes the place of one that
-    /// seems to be lost, this tells of the older contact for as long as the first has open streams. On the event loop
-    /// only.
+    /// The peer has certainly received data from this client since then. While a replaced connection still has open
+    /// streams, the older of the two times is returned. On the event loop only.
     package var lastContact: NIODeadline? {
         eventLoop.preconditionInEventLoop()
         return transport.lastContact
     }
 
-    /// How long the peer took to answer these PINGs lately; `nil` without a connection, or an answer.
+    /// The recent PING round-trip time; `nil` without a connection or an acknowledgement.
     ///
     /// On the event loop only.
     package var contactDelay: Duration? {
@@ -182,7 +179,7 @@ package final class RPCClient: Sendable {
         return transport.contactDelay
     }
 
-    /// Fails all calls and closes the connection; the client is of no use after.
+    /// Fails all calls and closes the connection permanently.
     package func close() {
         isClosed.store(true, ordering: .relaxed)
         perform(.close)
@@ -232,7 +229,7 @@ package struct CallToken: Sendable {
         self.onCancel = onCancel
     }
 
-    /// Gives the call up; it completes as cancelled unless it is done already.
+    /// Cancels the call, unless it has already completed.
     package func cancel() { onCancel() }
 }
 
@@ -251,12 +248,12 @@ package struct ClientStream: Sendable {
         self.onSend = onSend
     }
 
-    /// Gives the call up; `onEnd` is called unless it was already.
+    /// Cancels the call; `onEnd` is called unless it was already.
     package func cancel() { onCancel() }
 
     /// Lets the server send `bytes` more: call it with the size of each message once it is used.
     package func consume(_ bytes: Int) { onConsume(bytes) }
 
-    /// Sends another message made of `pieces`, if the call was begun as a dialogue and is not over.
+    /// Sends another message, if the call is a bidirectional stream and still open.
     package func send(_ pieces: [ByteBuffer]) { onSend(pieces) }
 }

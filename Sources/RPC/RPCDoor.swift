@@ -5,8 +5,7 @@ package import NIOCore
 package import Port
 package import Telemetry
 
-/// Serves a router's methods over HTTP/2: to gRPC, and as JSON or protobuf to anything that can send a POST
-/// request; and its pages.
+/// Serves a router's methods and pages over HTTP/2: as gRPC, or as POST requests with JSON or protobuf.
 package struct RPCDoor: Door {
     private let routes: RouteTable
     private let limits: RPCLimits
@@ -15,12 +14,12 @@ package struct RPCDoor: Door {
     private let logger: Logger
     private let log: CallLog
     private let callers: (any CallerCheck)?
-    /// What the calls through this door and `http1` took.
+    /// The request metrics of this handler and of `http1`.
     package let meters: CallMeters
 
     /// - Parameters:
-    ///   - log: is told of slow and failed calls; unless given, of those that take more than a second.
-    ///   - callers: tells who calls; without it everybody is served, as nobody in particular.
+    ///   - log: logs slow and failed calls; by default, a call is slow after a second.
+    ///   - authenticator: authenticates callers; without it, every caller is served anonymously.
     package init(
         _ router: Router, limits: RPCLimits = RPCLimits(),
         log: CallLog? = nil, callers: (any CallerCheck)? = nil, logger: Logger

@@ -1,10 +1,10 @@
 internal import HTTP2
 
-/// What one end of an RPC connection takes, holds and waits for.
+/// The limits and timeouts of one end of an RPC connection.
 package struct RPCLimits: Sendable, Hashable {
     /// The largest message, in bytes, either way.
     package var maxMessageBytes = 64 << 20
-    /// The largest list of header fields, counted as HTTP/2 does.
+    /// The maximum header list size, including 32 bytes per field.
     package var maxHeaderListBytes = 16 << 10
     /// Calls a client may have open at once on one connection to our server.
     package var maxConcurrentStreams = 1000
@@ -14,21 +14,21 @@ package struct RPCLimits: Sendable, Hashable {
     package var connectionWindow = 16 << 20
     /// The largest HTTP/2 frame we accept.
     package var maxFrameSize = 1 << 20
-    /// A stream with this many bytes queued for sending is not writable until half of them left.
+    /// A stream with this many bytes queued is unwritable until half of them are sent.
     package var maxQueuedBytes = 1 << 20
     /// Bytes of complete requests that a server holds for one connection before it withholds the window.
     package var maxBufferedRequestBytes = 128 << 20
-    /// A server gives up a request of which less than a kilobyte has arrived in this time.
+    /// A server fails a request of which less than a kilobyte has arrived in this time.
     package var maxRequestPause: Duration = .seconds(30)
     /// Calls that may wait for a client's connection.
     package var maxWaitingCalls = 10_000
-    /// How long they wait for room on one that carries as many as it may, before the client begins another one.
+    /// How long a call waits at the peer's stream limit before the client opens a new connection.
     package var maxWaitForRoom: Duration = .milliseconds(50)
     /// How long a client's attempt to connect may take.
     package var connectTimeout: Duration = .seconds(3)
-    /// Silence after which a PING asks whether the peer is alive.
+    /// The idle time after which a keepalive PING is sent.
     package var keepAliveInterval: Duration = .seconds(10)
-    /// Silence after that PING which ends the connection.
+    /// The further silence after which the connection is closed.
     package var keepAliveTimeout: Duration = .seconds(5)
 
     package init() {}

@@ -2,7 +2,7 @@ internal import Essentials
 internal import HTTP2
 internal import NIOCore
 
-/// What a request's header fields say, read in one pass.
+/// A request's header fields, parsed in one pass.
 struct RequestHead {
     enum ContentType {
         case grpc
@@ -44,7 +44,7 @@ struct RequestHead {
     }
 
     init(_ headers: HTTP2Headers, routes: RouteTable) {
-        // One byte of HPACK can stand for kilobytes, so the slow check of non-ASCII text has a limit.
+        // One byte of HPACK can expand to kilobytes, so the slow check of non-ASCII text is limited (X4).
         var checkableBytes = 2 << 10
         headers.forEach { name, value in
             // Cookies are never read, and a browser sends those of other applications on the same host.
@@ -56,7 +56,7 @@ struct RequestHead {
                     return
                 }
             }
-            // By length first: most names are told apart by it alone.
+            // The length alone distinguishes most names.
             switch name.count {
             case 5 where Name.path.matches(name):
                 route = routes.find(value)

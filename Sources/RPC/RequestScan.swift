@@ -14,9 +14,10 @@ extension PayloadEncoding {
         return try decode(type, from: bytes)
     }
 
-    /// Checks the lists and strings of a request without decoding it (X3).
+    /// Checks a request's lists and strings, and charges its decoded size, without decoding it.
     ///
-    /// SwiftProtobuf has no limits of its own, and an empty element of two bytes takes a hundred when it is decoded.
+    /// X3: no request is decoded without limits. SwiftProtobuf has none of its own, and an empty two-byte element takes
+    /// a hundred bytes once decoded, so this runs first.
     func scan<M: Message>(_ type: M.Type, in bytes: ByteBuffer, cost: RequestCost) throws(Failure) {
         guard bytes.readableBytes > Self.maxUnscannedBytes else { return }
         switch self {
@@ -98,9 +99,9 @@ extension RequestCost {
     }
 }
 
-/// A decoder that counts the fields of a message and stores none.
+/// A decoder that counts the fields of a message without storing them.
 ///
-/// The generated code of a message calls the method for each field's type, which tells what the wire format does not:
+/// A message's generated code calls the method for each field's type, which reveals what the wire format does not:
 /// whether a length-delimited field is a string, a message or a packed list.
 private struct ProtobufScanner: SwiftProtobuf.Decoder {
     /// SwiftProtobuf's own limit.
@@ -227,7 +228,7 @@ private struct ProtobufScanner: SwiftProtobuf.Decoder {
     mutating func decodeRepeatedFixed64Field<T>(value: inout T) throws { try fixed(8) }
     mutating func decodeRepeatedSFixed64Field<T>(value: inout T) throws { try fixed(8) }
 
-    // MARK: Fields that cost nothing more, and what proto3 does not have
+    // MARK: Fields without further cost, and proto2 features
 
     func decodeSingularInt32Field<T>(value: inout T) {}
     func decodeSingularInt64Field<T>(value: inout T) {}

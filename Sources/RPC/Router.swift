@@ -3,30 +3,28 @@ internal import HTTP2
 package import NIOCore
 package import SwiftProtobuf
 
-/// Which handler answers which method; filled before a server starts.
+/// Maps method paths to handlers; filled before a server starts.
 package struct Router: Sendable {
     private(set) var routes: [String: Route] = [:]
 
-    /// Enough for every method that carries no records and no lists of partitions, and little to read for
-    /// an event loop.
+    /// A request size limit for methods without records or partition lists, small enough to parse on an event loop.
     package static let smallRequest = 1 << 20
     /// Enough for a list of all the partitions that one broker can have.
     package static let partitionList = 16 << 20
 
-    /// What calls to no method are measured as.
+    /// The metrics label for calls to an unknown method.
     private static let noMethod = "unknown"
 
     package init() {
         register(HealthService.checkPath, maxRequestBytes: 4096, HealthService.check)
     }
 
-    /// Has `handler` answer calls to `path`, on the event loop of their connection.
+    /// Registers `handler` for `path`, replacing any earlier one; it runs on the connection's event loop.
     ///
-    /// A path that is registered twice is answered by the last handler.
     /// - Parameters:
-    ///   - streaming: the answer is any number of messages, in gRPC's framing or as lines of JSON.
-    ///   - maxRequestBytes: the largest request, if that is less than the server takes; a quarter in JSON,
-    ///     which takes longer to read.
+    ///   - streaming: whether the response is a stream of messages, in gRPC framing or as JSON lines.
+    ///   - maxRequestBytes: the request size limit, if below the server's; a quarter of it for JSON, which parses
+    ///     slower.
     package mutating func register(
         _ path: String, streaming: Bool = false, maxRequestBytes: Int = .max,
         _ handler: @escaping @Sendable (ServerCall) -> Void
@@ -37,8 +35,7 @@ package struct Router: Sendable {
                 maxRequestBytes: maxRequestBytes, handler: handler))
     }
 
-    /// Has `handler` answer GET requests for `path`, as browsers and monitoring send them, with
-    /// `ServerCall.respond(page:)`.
+    /// Registers `handler` for GET requests to `path`; it responds with `ServerCall.respond(page:)`.
     package mutating func page(
         _ path: String, _ handler: @escaping @Sendable (ServerCall) -> Void
     ) {
@@ -50,7 +47,7 @@ package struct Router: Sendable {
 
     package typealias Handler = @Sendable (ServerCall) -> Void
 
-    /// Replaces each handler that there is so far by what `wrap` makes of it.
+    /// Replaces each registered handler by the result of `wrap`.
     package mutating func intercept(
         _ wrap: (_ path: String, _ isStreaming: Bool, @escaping Handler) -> Handler
     ) {
@@ -65,19 +62,19 @@ package struct Router: Sendable {
 
     private mutating func add(_ route: Route) { routes[route.path] = route }
 
-    /// Under which calls to `path` are counted; 0 is for what there is no route for.
+    /// Returns the route number for metrics; 0 is reserved for unknown methods.
     private func number(for path: String) -> Int { routes[path]?.number ?? routes.count + 1 }
 
-    /// What `Route.number` stands for in metrics.
+    /// The metrics labels, indexed by `Route.number`.
     var methodNames: [String] {
         let paths = routes.values.sorted { $0.number < $1.number }.map(\.path)
         return [Self.noMethod] + paths.map { String($0.dropFirst()) }
     }
 
-    /// Has `handler` answer calls to `path` in which both sides send messages for as long as they want.
+    /// Registers `handler` for a bidirectional streaming method.
     ///
-    /// The handler gets the call with its first message as the request; the others come to `onMessage`. When
-    /// the caller has sent its last one, the call ends.
+    /// The handler gets the first message as the call's request; later ones go to `onMessage`. The call ends when the
+    /// caller has sent its last message.
     package mutating func registerDialogue(
         _ path: String, maxRequestBytes: Int = .max,
         _ handler: @escaping @Sendable (ServerCall) -> Void
@@ -88,13 +85,12 @@ package struct Router: Sendable {
                 maxRequestBytes: maxRequestBytes, handler: handler))
     }
 
-    /// Has the asynchronous `body` answer calls to `path`, off the event loop.
+    /// Registers an asynchronous unary handler, which runs off the event loop.
     ///
-    /// It runs in a task that is cancelled when the caller gives up. An error that is no `Failure`
-    /// becomes an internal one.
-    package mutating func unary<Request: Message & Sendable, Answer: Message & Sendable>(
+    /// Its task is cancelled when the caller cancels. An error that is not a `Failure` becomes an internal error.
+    package mutating func unary<Request: Message & Sendable, Response: Message & Sendable>(
         _ path: String,
-        _ body: @escaping @Sendable (Request, CallContext) async throws -> Answer
+        _ body: @escaping @Sendable (Request, CallContext) async throws -> Response
     ) {
         register(path, maxRequestBytes: Self.smallRequest) { call in
             let bytes = call.request
@@ -139,7 +135,7 @@ extension ServerCall {
     }
 }
 
-/// What an asynchronous handler may know of its call.
+/// The information about a call that an asynchronous handler can use.
 package struct CallContext: Sendable {
     package let path: String
     package let encoding: PayloadEncoding
@@ -165,10 +161,10 @@ final class Route: Sendable {
     let path: String
     /// Counts from 1 in each router.
     let number: Int
-    /// It is asked for by GET.
+    /// Whether the route is requested with GET.
     let isPage: Bool
     let isStreaming: Bool
-    /// The request is a stream of messages, too.
+    /// Whether the request is a stream of messages too.
     let isDialogue: Bool
     let maxRequestBytes: Int
     let handler: @Sendable (ServerCall) -> Void
@@ -206,7 +202,7 @@ struct RouteTable: Sendable {
         }
     }
 
-    /// - Parameter path: what follows a question mark is not looked at.
+    /// - Parameter path: a query string is ignored.
     func find(_ path: UnsafeRawBufferPointer) -> Route? {
         if let route = findWhole(path) { return route }
         guard let end = path.firstIndex(of: UInt8(ascii: "?")) else { return nil }
@@ -222,7 +218,7 @@ struct RouteTable: Sendable {
         return nil
     }
 
-    /// FNV-1a: the table never grows by a peer's doing, so collisions can't be forced.
+    /// FNV-1a; peers cannot add entries, so they cannot force collisions.
     private static func hash(_ bytes: UnsafeRawBufferPointer) -> Int {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for byte in bytes {

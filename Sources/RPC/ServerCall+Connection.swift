@@ -3,28 +3,26 @@ internal import HTTP2
 internal import NIOCore
 
 extension ServerCall {
-    /// Tells connections apart, for as long as they last.
+    /// Identifies the connection while it is open.
     package var connectionID: ObjectIdentifier { connection.caller.connection }
 
-    /// Whether the peer has reset the call or closed its connection, as a process that dies does, rather than
-    /// fallen silent; to be read in `onCancel`.
+    /// Whether the peer reset the call or closed its connection, as opposed to timing out; read it in `onCancel`.
     package var wasLeftByPeer: Bool { stream.isLeftByPeer }
 
-    /// Whether the connection has ended, and not only this call; known a turn of the event loop after `onCancel`.
+    /// Whether the whole connection has closed; valid one event loop iteration after `onCancel`.
     package var hasLostConnection: Bool { connection.hasEnded }
 
-    /// Ends the connection, and all calls on it, once nothing was heard of the peer for `limit`.
+    /// Closes the connection, with all its calls, after `limit` without input from the peer.
     ///
-    /// The peer is sent PINGs as needed, so a client need not do anything for it. The shortest limit of a
-    /// connection's open calls holds, and the ordinary one again after the last of them.
+    /// The server sends PINGs as needed, so the client need not do anything. The shortest limit of a connection's open
+    /// calls applies, and the default again after the last of them.
     package func endWhenSilent(for limit: Duration) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed else { return }
         connection.changeSilenceLimit(of: self, to: limit)
     }
 
-    /// Calls `body` on the event loop when the connection that carries this call has ended, or in a
-    /// later turn if it has already.
+    /// Calls `body` on the event loop when the call's connection closes, or asynchronously if it already has.
     package func whenConnectionEnds(_ body: @escaping @Sendable () -> Void) {
         eventLoop.preconditionInEventLoop()
         if connection.hasEnded {

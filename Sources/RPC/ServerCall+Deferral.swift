@@ -1,9 +1,10 @@
 internal import Essentials
 internal import NIOCore
 
-/// Holds a call whose authentication is queued behind failed attempts from the same address (X10).
+/// Defers a call whose authentication is rate limited (X10: attempts queue behind failed ones from the same address).
 extension ServerCall {
-    /// What arrives of the request meanwhile; it counts against the memory budget, and its flow-control window is not returned.
+    /// The request body received meanwhile; it counts against the memory budget, and its flow-control window is
+    /// withheld.
     final class Deferred {
         /// The response if the call can't be held any longer.
         fileprivate let failure: Failure
@@ -13,15 +14,15 @@ extension ServerCall {
         fileprivate init(_ failure: Failure) { self.failure = failure }
     }
 
-    /// The most deferred calls of one connection, each of which repeats its attempt until its turn comes.
+    /// The maximum number of deferred calls per connection; each retries its authentication until it is let through.
     private static let maxDeferredCalls = 16
 
-    /// Fails the call, or begins it again later if the failure asks for that.
+    /// Fails the call, or restarts it later if the failure has a retry delay.
     func failOrDefer(_ failure: Failure, _ head: RequestHead) {
         guard let delay = failure.retryDelayMilliseconds,
             connection.deferredCalls < Self.maxDeferredCalls
         else { return fail(failure) }
-        // A call that stays open counts as admitted, so hold none that a user could not make, such as those of nodes.
+        // A call that stays open counts as admitted, so never defer one that a user could not make, such as a node's.
         let user = caller.known(as: caller.principal, by: .token(end: .max))
         do throws(Failure) {
             try connection.callers?.admit(user, to: path)
@@ -44,7 +45,7 @@ extension ServerCall {
             endDeferral { fail(deferred.failure) }
             return false
         }
-        // It waits for this node, and is not stalled.
+        // The call is waiting for this node, so it is not stalled.
         held.progress = nil
         deferred.body += bytes
         return true

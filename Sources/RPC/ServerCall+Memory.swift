@@ -3,7 +3,7 @@ internal import HTTP2
 internal import NIOCore
 internal import Port
 
-/// How a call counts against the memory budget.
+/// Memory accounting of a call (X1: a request is admitted before its memory is allocated).
 extension ServerCall {
     /// The bytes that a call has taken from its connection's account.
     struct HeldMemory {
@@ -22,9 +22,9 @@ extension ServerCall {
     /// The state of a call and its stream, with a small response.
     private static let overheadBytes = 2 << 10
     private static let smallResponseBytes = 512
-    /// What a queued message takes beside its bytes.
+    /// The memory overhead of a queued message.
     private static let messageOverheadBytes = 256
-    /// The arrival of smaller messages is not watched.
+    /// Smaller messages are not checked for stalls.
     private static let largeBodyBytes = 16 << 10
 
     /// Counts `bytes` more against the memory budget until the call ends.
@@ -105,7 +105,8 @@ extension ServerCall {
         if held.isWrite { connection.memory.endWrite() }
     }
 
-    /// Returns what counts a message until it is sent; `taken` is what was granted before its records were read.
+    /// Returns a reservation that covers a message until it is sent; `taken` is the grant made before its records were
+    /// read.
     func share(for pieces: [ByteBuffer], _ taken: MemoryBudget.Share? = nil) -> MemoryBudget.Share?
     {
         let bytes = pieces.reduce(Self.messageOverheadBytes) { $0 + $1.readableBytes }

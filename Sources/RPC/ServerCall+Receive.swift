@@ -3,9 +3,9 @@ internal import HTTP2
 internal import NIOCore
 internal import Port
 
-/// Takes the request in and hands it to its handler.
+/// Receives the request and passes it to its handler.
 extension ServerCall {
-    /// Judges the header fields; a bad request is answered before its body is read.
+    /// Validates the header fields and authenticates the caller; a bad request fails before its body is read.
     func begin(_ head: RequestHead) {
         if let deadline, deadline <= eventLoop.now {
             expire()
@@ -40,7 +40,7 @@ extension ServerCall {
         }
         if let route, route.isPage {
             guard head.method == .get || head.method == .head else {
-                return (Failure(status: .unimplemented, "\(route.path) is a page: get it"), 405)
+                return (Failure(status: .unimplemented, "\(route.path) is a page; use GET"), 405)
             }
             return nil
         }
@@ -51,7 +51,7 @@ extension ServerCall {
             return (
                 Failure(
                     status: .unimplemented,
-                    "every method is called by POST; with curl, give a body with -d"), 405
+                    "methods must be called with POST; with curl, pass a body with -d"), 405
             )
         }
         guard let route else {
@@ -77,8 +77,8 @@ extension ServerCall {
                 return (
                     Failure(
                         status: .unimplemented,
-                        "\(path) answers with a stream: use content-type application/grpc+proto, "
-                            + "or application/json for one object a line"), 415
+                        "\(path) has a streaming response: use content-type application/grpc+proto, "
+                            + "or application/json for one object per line"), 415
                 )
             }
         case .grpcJSON, .missing, .other:
@@ -93,7 +93,7 @@ extension ServerCall {
             return (
                 Failure(
                     status: .unimplemented, code: .unsupportedCompressionType,
-                    "requests are not compressed here (only \"identity\" is known); "
+                    "compressed requests are not supported (only \"identity\"); "
                         + "compress record batches instead"), 415
             )
         }
@@ -115,8 +115,7 @@ extension ServerCall {
 
     func received(_ bytes: UnsafeRawBufferPointer) {
         if deferred != nil, keepWhileDeferred(bytes) { return }
-        // The stream's window is returned at once: the limit on a message's size bounds what one stream can
-        // make the server hold.
+        // The stream's window is returned at once: the message size limit bounds the memory of one stream.
         stream.consume(bytes.count)
         defer { connection.received(bytes.count) }
         guard isReceiving else { return }
@@ -147,7 +146,7 @@ extension ServerCall {
         }
     }
 
-    /// Hands out the messages of a dialogue.
+    /// Delivers the messages of a bidirectional stream.
     private func receiveMessages(
         _ bytes: UnsafeRawBufferPointer, limit: Int
     ) throws(MessageFraming.Failure) {

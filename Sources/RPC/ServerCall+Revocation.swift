@@ -1,7 +1,7 @@
 package import Essentials
 package import NIOCore
 
-/// Ends calls whose credential or permissions were revoked (X7).
+/// Ends calls whose credential or permissions were revoked (X7: nothing is delivered after a revocation).
 extension ServerCall {
     /// Checks `grants` now, before each message of the response, and periodically while the call is open.
     ///
@@ -19,7 +19,7 @@ extension ServerCall {
         let onCancel = onCancel
         wasRevoked = true
         fail(failure)
-        // In a later turn, because the handler may be sending right now.
+        // Asynchronously, because the handler may be sending right now.
         eventLoop.assumeIsolated().execute { onCancel?() }
         return true
     }

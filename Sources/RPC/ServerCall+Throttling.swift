@@ -1,10 +1,10 @@
 internal import NIOCore
 
-/// How a call waits for a quota.
+/// Delays calls that exceed a quota.
 extension ServerCall {
-    /// Hands the call to `handler` after `wait`, unless it has ended by then.
+    /// Passes the call to `handler` after `wait`, unless it has ended by then.
     ///
-    /// - Parameter keepsOrder: it does not pass earlier calls of the connection that keep their order, too.
+    /// - Parameter keepsOrder: whether the call must not overtake the connection's earlier calls with this flag.
     package func start(
         after wait: Duration, keepsOrder: Bool, _ handler: @escaping (ServerCall) -> Void
     ) {
@@ -25,9 +25,9 @@ extension ServerCall {
         onCancel = { timer.cancel() }
     }
 
-    /// Makes a stream not writable for some time.
+    /// Makes a stream unwritable for `wait`.
     ///
-    /// - Parameter isThrottled: is asked each second, since the quota may be raised meanwhile.
+    /// - Parameter isThrottled: checked every second, since the quota may be raised meanwhile.
     package func pause(for wait: Duration, while isThrottled: @escaping () -> Bool) {
         let step = min(wait, .seconds(1))
         resumption?.cancel()

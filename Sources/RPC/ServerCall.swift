@@ -5,18 +5,17 @@ package import Port
 package import SwiftProtobuf
 internal import Telemetry
 
-/// One call on the server.
+/// The server side of one call.
 ///
-/// States: *receiving* the request; *open*, from when the handler has it, or the first message of a dialogue,
-/// until the handler has ended the call; *closed*. A call closes when it is answered, when the peer gives it up or is lost, and at its
-/// deadline; what a handler does to a closed call is ignored: an expected race, since the handler may not
-/// have heard yet.
+/// States: *receiving* the request; *open*, while the handler has it; *closed*. A call closes when its response is
+/// complete, when the peer cancels it or disconnects, or at its deadline. Operations on a closed call are ignored: that
+/// race is expected, since the handler may not have been notified yet.
 ///
-/// `@unchecked Sendable`: lives on its connection's event loop and is used only there.
+/// `@unchecked Sendable`: confined to its connection's event loop.
 package final class ServerCall: @unchecked Sendable {
     enum Phase {
         case receiving
-        /// The handler has the whole request, or the first message of a dialogue.
+        /// The handler has the whole request, or the first message of a bidirectional stream.
         case open
         case closed
     }
@@ -29,7 +28,7 @@ package final class ServerCall: @unchecked Sendable {
     package var eventLoop: any EventLoop { connection.eventLoop }
     /// When the caller stops waiting.
     package let deadline: NIODeadline?
-    /// By what the caller knows this call in its own traces.
+    /// The caller's trace context.
     package let trace: TraceContext?
     /// The whole message, without gRPC's framing.
     package internal(set) var request = ByteBuffer()
@@ -39,13 +38,13 @@ package final class ServerCall: @unchecked Sendable {
     package var onCancel: (() -> Void)?
     /// Called each time `isWritable` has become true again.
     package var onWritable: (() -> Void)?
-    /// Called for each message of a dialogue after the first.
+    /// Called for each message of a bidirectional stream after the first.
     package var onMessage: ((ByteBuffer) -> Void)?
-    /// Called with the size of each message of the answer.
+    /// Called with the size of each response message.
     package var onSend: ((Int) -> Void)?
-    /// Gives the leader that a failure names the address at which this caller reaches it.
+    /// Rewrites the leader hint of a failure to the address at which this caller reaches the leader.
     package var locateLeader: ((CurrentLeader) -> CurrentLeader?)?
-    /// Tells the caller, in a header of the answer, how long it has waited for which quota.
+    /// The value of the response header that says which quota throttled the call, and for how long.
     package var throttleNote: String?
     /// Whether the call ended because its credential or a permission was revoked; to be read in `onCancel`.
     package internal(set) var wasRevoked = false
@@ -57,11 +56,11 @@ package final class ServerCall: @unchecked Sendable {
     let route: Route?
     var deadlineIndex = -1
     var phase = Phase.receiving
-    /// Set while the call waits for its turn to authenticate.
+    /// Set while the call's authentication is deferred.
     var deferred: Deferred?
     var assembler = MessageFraming.Assembler()
     var hasMessage = false
-    /// Silence of the peer that ends the connection while this call is open.
+    /// The peer silence that closes the connection while this call is open.
     var silenceLimit: Duration?
     /// The pool against which the request counts.
     var pool = MemoryPool.requests
@@ -69,14 +68,12 @@ package final class ServerCall: @unchecked Sendable {
     var receivedBytes = 0
     /// The length of the body, if the header fields announce it.
     let contentLength: Int?
-    /// What had arrived when the connection last looked whether the request still arrives.
+    /// `receivedBytes` at the connection's last stall check.
     var bytesAtLastLook: Int?
     /// Ends a `pause`.
     var resumption: Scheduled<Void>?
     var beginning: NIODeadline
-    /// How long the call has only waited for what it asks for, such as new records.
-    ///
-    /// That is no time that the call took, for whoever measures it.
+    /// The time spent in a long poll, such as for new records, which is excluded from the measured latency.
     package var idleTime = Duration.zero
 
     init(stream: any CallStream, head: RequestHead, connection: ServerConnection) {
@@ -97,7 +94,7 @@ package final class ServerCall: @unchecked Sendable {
     /// The value of a request header; `name` is in lower case.
     package func header(_ name: String) -> String? { stream.headers[name] }
 
-    /// As metrics name it, too; only of methods that there are, since a stranger may send any path.
+    /// The method's label in metrics and logs; unknown paths share one, since an unauthenticated client may send any.
     private var methodName: String { route.map { String($0.path.dropFirst()) } ?? "unknown" }
 
     /// Whether the caller may send any number of messages.
@@ -115,11 +112,12 @@ package final class ServerCall: @unchecked Sendable {
 
     // MARK: Unary
 
-    /// Ends the call with one message made of `pieces`, which are sent without being joined.
+    /// Completes the call with one message, whose `buffers` are sent without being joined.
     ///
-    /// - Parameter owner: kept until they are with the socket, or will never be.
+    /// - Parameter owner: retained until the buffers are written to the socket or dropped.
     package func respond(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share? = nil) {
         eventLoop.preconditionInEventLoop()
+        // X7: nothing is delivered after a revocation, so every response path checks first.
         guard !isClosed, !endIfRevoked(isResponding: true) else { return }
         onOutcome.take()?(.success(pieces))
         var owner = owner
@@ -146,7 +144,7 @@ package final class ServerCall: @unchecked Sendable {
         }
     }
 
-    /// Ends the call with `message`, written as the request was.
+    /// Completes the call with `message`, in the request's encoding.
     package func respond(_ message: some Message) {
         guard !isClosed else { return }
         do throws(Failure) {
@@ -156,19 +154,19 @@ package final class ServerCall: @unchecked Sendable {
         }
     }
 
-    /// Ends the call with a message that is written as the request was.
+    /// Completes the call with a message that is already in the request's encoding.
     package func respond(encoded message: ByteBuffer, holding owner: MemoryBudget.Share? = nil) {
         var body = message
-        // A terminal shows its prompt on the next line.
+        // A trailing newline puts a terminal's prompt on its own line.
         if encoding == .json { body.writeInteger(UInt8(ascii: "\n")) }
         respond([body], holding: owner)
     }
 
-    /// Ends the call with a page for a browser or another program.
+    /// Completes the call with an HTTP page.
     ///
     /// - Parameters:
-    ///   - tag: the page's ETag, with its quotes. A browser keeps such a page, and is told when it is still the same.
-    ///   - headers: more header fields, with names in lower case.
+    ///   - tag: the page's quoted ETag. Browsers cache such a page, and get 304 while it is unchanged.
+    ///   - headers: additional header fields, with lower-case names.
     package func respond(
         page: ByteBuffer, contentType: String, httpStatus: Int = 200, tag: String? = nil,
         headers: [(name: String, value: String)] = []
@@ -224,7 +222,8 @@ package final class ServerCall: @unchecked Sendable {
             headers.add(":status", String(httpStatus))
             headers.add("content-type", "application/json")
             if httpStatus == 401 {
-                // A call with an origin is made by a page, over which the browser would put its own dialog for Basic.
+                // A request with an origin comes from a page, over which the browser would show its own dialog for
+                // Basic.
                 let scheme =
                     header("origin") == nil
                     ? #"Basic realm="millrace", charset="UTF-8""# : #"Bearer realm="millrace""#
@@ -243,16 +242,16 @@ package final class ServerCall: @unchecked Sendable {
 
     // MARK: Server streaming
 
-    /// Queues one message made of `pieces`; in JSON it is a line, and has no line break of its own.
+    /// Queues one message made of `buffers`; in JSON it becomes one line, and must not contain a newline.
     ///
-    /// - Parameter owner: kept until they are with the socket, or will never be.
+    /// - Parameter owner: retained until the buffers are written to the socket or dropped.
     package func send(_ pieces: [ByteBuffer], holding owner: MemoryBudget.Share? = nil) {
         eventLoop.preconditionInEventLoop()
         guard !isClosed, !endIfRevoked() else { return }
         sendMessage(pieces, holding: owner)
     }
 
-    /// Queues `message`, written as the request was; ends the call if that fails.
+    /// Queues `message` in the request's encoding; fails the call if encoding fails.
     package func send(_ message: some Message) {
         guard !isClosed else { return }
         do throws(Failure) {
@@ -291,7 +290,7 @@ package final class ServerCall: @unchecked Sendable {
     /// Bytes that wait to be sent.
     package var queuedBytes: Int { stream.queuedBytes }
 
-    /// Ends the call well.
+    /// Completes the call successfully.
     package func finish() {
         eventLoop.preconditionInEventLoop()
         guard !isClosed else { return }
@@ -304,9 +303,9 @@ package final class ServerCall: @unchecked Sendable {
         close()
     }
 
-    // MARK: Ends
+    // MARK: Closing
 
-    /// The call is over; its request no longer counts.
+    /// Closes the call and releases its request.
     func close() {
         guard !isClosed else { return }
         phase = .closed
@@ -346,13 +345,13 @@ extension ServerCall: Expiring {
         fail(
             Failure(
                 .requestTimedOut,
-                "no answer within the time the caller allowed; "
+                "no response within the request's timeout; "
                     + "whether the request took effect is unknown"))
         onCancel?()
     }
 }
 
-/// Header lists that never change.
+/// Constant response headers and delimiters.
 enum Answers {
     static let grpc = HTTP2Headers([":status": "200", "content-type": "application/grpc+proto"])
     static let json = HTTP2Headers([":status": "200", "content-type": "application/json"])
@@ -362,7 +361,7 @@ enum Answers {
     static let protobuf = HTTP2Headers([":status": "200", "content-type": "application/proto"])
     static let okTrailers = HTTP2Headers(["grpc-status": "0"])
     static let lineEnd = ByteBuffer(string: "\n")
-    /// Stands before and after an error that ends a stream of lines.
+    /// The text before and after an error that ends a stream of JSON lines.
     static let errorStart = ByteBuffer(string: #"{"error":"#)
     static let errorEnd = ByteBuffer(string: "}\n")
 }

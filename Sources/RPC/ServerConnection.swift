@@ -5,13 +5,13 @@ internal import NIOCore
 internal import Port
 internal import Telemetry
 
-/// The server's side of one connection: starts calls, and counts their memory in the connection's account.
+/// The server side of one connection, which starts calls and charges their memory to its account.
 ///
-/// A call is admitted by its header fields, and each message by its announced length, before the memory is taken. What
-/// is not admitted is refused unprocessed. The flow-control window is only withheld while complete requests of this
-/// connection wait for their responses, so requests that are still arriving never wait for each other.
+/// X1: a call is admitted by its header fields, and each message by its announced length, before memory is allocated.
+/// Anything else is rejected unprocessed. The flow-control window is withheld only while complete requests of this
+/// connection await their responses, so incomplete requests never wait for each other.
 ///
-/// `@unchecked Sendable`: all state is touched on `eventLoop` only.
+/// `@unchecked Sendable`: all state is confined to `eventLoop`.
 final class ServerConnection: @unchecked Sendable {
     private enum Life {
         case starting
@@ -23,11 +23,11 @@ final class ServerConnection: @unchecked Sendable {
     let eventLoop: any EventLoop
     let caller: Caller
     let callers: (any CallerCheck)?
-    /// The last `authorization` header that was good, and whom it has proved.
+    /// The last valid `authorization` header, and the caller that it authenticated.
     private var signedIn: (header: String, caller: Caller)?
-    /// The number of calls that wait for their turn to authenticate.
+    /// The number of calls whose authentication is deferred.
     var deferredCalls = 0
-    /// When the last of the calls begins that wait for a quota and keep their order.
+    /// The start time of the last throttled call that keeps its order.
     var lastHeldStart: NIODeadline?
     var isRevocationCheckScheduled = false
     private let routes: RouteTable
@@ -47,9 +47,9 @@ final class ServerConnection: @unchecked Sendable {
     private var life = Life.starting
     /// The bytes of complete requests whose calls have not ended.
     private var completeBytes = 0
-    /// Received bytes whose part of the window the peer has not got back.
+    /// Received bytes whose flow-control window has not been returned.
     private var withheldBytes = 0
-    /// The silences after which open calls want the connection to end, and how many want each.
+    /// The number of open calls with each silence limit.
     private var silenceLimits: [Duration: Int] = [:]
     /// Called when the connection has ended.
     var endHandlers: [@Sendable () -> Void] = []
@@ -92,7 +92,7 @@ final class ServerConnection: @unchecked Sendable {
         carrier?.limitSilence(to: silenceLimits.keys.min())
     }
 
-    /// Who sends a request with these header fields.
+    /// Authenticates the caller of a request.
     func identify(_ head: RequestHead) throws(Failure) -> Caller {
         var caller = caller
         if let callers, let header = head.authorization {
@@ -110,9 +110,9 @@ final class ServerConnection: @unchecked Sendable {
         return caller
     }
 
-    // MARK: The budget
+    // MARK: Memory budget
 
-    /// Tells the account what is known of the client.
+    /// Marks the account as authenticated, or as a node's, once the caller is known.
     private func classify(_ caller: Caller) {
         if caller.isNode, !isProtected {
             (isProtected, isAuthenticated) = (true, true)
@@ -124,7 +124,7 @@ final class ServerConnection: @unchecked Sendable {
         }
     }
 
-    /// Gives the peer the window of `count` received bytes back, now or when calls have ended.
+    /// Returns the flow-control window of `count` received bytes, now or when calls have completed.
     func received(_ count: Int) {
         withheldBytes += count
         returnWindow()
@@ -150,7 +150,7 @@ final class ServerConnection: @unchecked Sendable {
         changeSilenceLimit(of: call, to: nil)
     }
 
-    // MARK: What carries the calls
+    // MARK: Transport events
 
     func started(_ carrier: any CallCarrier) { life = .running(carrier) }
 
@@ -161,7 +161,7 @@ final class ServerConnection: @unchecked Sendable {
         deadlines.add(call)
         call.begin(head)
         if !call.isClosed, let route = head.route, nodeRoutes.contains(route.number) {
-            // X2: the caller was admitted to the method, so this is replication, the quorum or the like.
+            // X2: clients cannot starve nodes. The caller was admitted to a node-only method, so it uses that pool.
             call.pool = .nodes
             unsent.isCounting = false
             port?.markAsNode()
@@ -174,7 +174,7 @@ final class ServerConnection: @unchecked Sendable {
         watchArrivals()
     }
 
-    /// Judges each large message that is arriving by its own progress, which other calls cannot make up for.
+    /// Checks each large incoming message for a stall by its own progress, which other calls cannot make up for.
     func watchBodies() {
         guard bodyWatch == nil, !hasEnded else { return }
         bodyWatch = eventLoop.scheduleTask(in: .seconds(1)) { [self] in
@@ -189,13 +189,13 @@ final class ServerConnection: @unchecked Sendable {
         }
     }
 
-    /// Ends requests that have stopped arriving, which would keep their memory and their connection for ever.
+    /// Fails requests that have stopped arriving, which would otherwise hold their memory and connection forever.
     private func watchArrivals() {
         guard arrivalWatch == nil, !hasEnded else { return }
         arrivalWatch = eventLoop.scheduleTask(in: TimeAmount(limits.maxRequestPause)) { [self] in
             arrivalWatch = nil
             for call in carrier?.calls ?? [] where call.phase == .receiving {
-                // A client that gets no window is not to blame.
+                // A client whose window is withheld is not stalled.
                 if let before = call.bytesAtLastLook, call.receivedBytes < before + 1024,
                     withheldBytes == 0
                 {
@@ -211,7 +211,7 @@ final class ServerConnection: @unchecked Sendable {
         }
     }
 
-    /// - Parameter reason: why, if it was not this end that ended the connection.
+    /// - Parameter reason: `nil` if this end closed the connection.
     func ended(_ reason: String?) {
         life = .ended
         deadlines.cancelAll()
@@ -223,7 +223,7 @@ final class ServerConnection: @unchecked Sendable {
         for handler in handlers { handler() }
         guard let reason else { return }
         logger.debug(
-            "a connection ended", metadata: ["peer": "\(caller.address)", "reason": "\(reason)"])
+            "connection closed", metadata: ["peer": "\(caller.address)", "reason": "\(reason)"])
     }
 }
 

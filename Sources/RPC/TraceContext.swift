@@ -1,15 +1,15 @@
-/// What a client's `traceparent` header says: by which id its call is known in other logs.
+/// A client's `traceparent` header, which identifies its call in other logs.
 ///
 /// https://www.w3.org/TR/trace-context/#traceparent-header
 package struct TraceContext: Sendable, Equatable {
     package static let header = "traceparent"
 
-    /// The header as it came, for calls that this one causes.
+    /// The original header value, for propagation to downstream calls.
     package let text: String
     /// 32 hexadecimal digits.
     package var traceID: Substring { text.dropFirst(3).prefix(32) }
 
-    /// `nil` for a text that is no trace context, which is ignored (section 3.2.2).
+    /// Returns `nil` for an invalid header, which is ignored (section 3.2.2).
     package init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         // Later versions may add more at the end.

@@ -1,6 +1,6 @@
 package import Essentials
 
-/// Records of aborted transactions, which readers of committed ones are not shown.
+/// The offset ranges of aborted transactions, which read_committed consumers skip (T10).
 package struct AbortedRecords: Sendable {
     /// For each producer, the offsets from a transaction's first record to its marker.
     private var ranges: [Int64: [ClosedRange<Offset>]] = [:]
@@ -8,7 +8,7 @@ package struct AbortedRecords: Sendable {
     package init() {}
 
     package mutating func add(producerID: Int64, from first: Offset, to marker: Offset) {
-        // These offsets come from the network, and need not make sense.
+        // The offsets are untrusted input.
         guard first <= marker else { return }
         ranges[producerID, default: []].append(first...marker)
     }

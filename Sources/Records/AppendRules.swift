@@ -1,24 +1,23 @@
 internal import Essentials
 package import NIOCore
 
-/// What a leader demands of the batches that a client sent, and how it stores them.
+/// Validates produced batches on the leader, and converts them to their stored form.
 ///
-/// Covered are lengths, checksums, every record's structure, counts, offset deltas that run from 0
-/// without a gap, timestamps, and what only the cluster itself may write. Compressed records are
-/// looked at as closely as others. Base offset and leader epoch may hold anything that parses, since
-/// they are stamped afterwards.
+/// It checks lengths, checksums, record structure, counts, contiguous offset deltas from 0, timestamps, and fields that
+/// only brokers may set, in compressed batches too. Base offset and leader epoch need only parse, since the leader
+/// overwrites them.
 package struct AppendRules: Sendable, Hashable {
-    /// What is to become of the records' timestamps.
+    /// The timestamp policy.
     package enum Timestamps: Sendable, Hashable {
-        /// Kept; records outside the range are refused. -1, for none, is always kept.
+        /// CreateTime: records outside the range are rejected; -1 (no timestamp) is always accepted.
         case create(ClosedRange<Int64>)
-        /// Replaced by this time, that of the append.
+        /// LogAppendTime: timestamps are replaced by this time.
         case append(at: Int64)
     }
 
-    /// The largest batch, as it was sent and as it is stored.
+    /// The maximum batch size, both as sent and as stored.
     package var maxBatchBytes: Int
-    /// The most bytes of records in the compressed batches of one buffer, once decompressed.
+    /// The maximum decompressed size of all compressed batches in one buffer.
     package var maxDecompressedBytes: Int
     /// The codec to store batches in; `nil` leaves each as its producer chose.
     package var compression: Compression?
@@ -38,12 +37,12 @@ package struct AppendRules: Sendable, Hashable {
         self.needsKeys = needsKeys
     }
 
-    /// Checks every batch, and returns what to store: `buffer` itself unless the rules change it.
+    /// Validates every batch, and returns what to store: `buffer` itself unless a batch is rewritten.
     package func apply(
         to buffer: ByteBuffer
     ) throws(RecordError) -> (batches: ByteBuffer, headers: [RecordBatchHeader]) {
         var headers: [RecordBatchHeader] = []
-        // From the first batch on that is not stored as it came.
+        // Allocated at the first batch that is rewritten.
         var stored: ByteBuffer?
         var index = buffer.readerIndex
         var decompressedBytes = 0
@@ -91,8 +90,9 @@ package struct AppendRules: Sendable, Hashable {
         return (stored ?? buffer, headers)
     }
 
-    /// Does the same where it costs little more than to receive the bytes did; `nil` where it may cost
-    /// much more: a compressed batch of some kilobytes can hold many megabytes of records.
+    /// Calls `apply` if that costs little more than receiving the bytes did, and otherwise returns `nil`.
+    ///
+    /// A compressed batch of a few kilobytes can hold many megabytes of records.
     package func applyIfCheap(
         to buffer: ByteBuffer
     ) throws(RecordError) -> (batches: ByteBuffer, headers: [RecordBatchHeader])? {
@@ -113,9 +113,9 @@ package struct AppendRules: Sendable, Hashable {
         }
     }
 
-    /// Checking so many bytes takes about a millisecond, and unpacking them a few.
+    /// Validating this many bytes takes about a millisecond, and decompressing them a few.
     private static let maxCheapBytes = 1 << 20
-    /// Unpacked records are mostly no more than so many times as large as compressed ones.
+    /// A compression ratio that most batches stay below.
     private static let cheapRatio = 10
 
     private func changesCompression(of buffer: ByteBuffer) -> Bool {
@@ -145,13 +145,13 @@ package struct AppendRules: Sendable, Hashable {
         typealias Attribute = RecordBatchHeader.Attribute
         guard !header.isControl else { throw .controlBatchRefused }
         guard header.attributes & ~Attribute.known == 0 else {
-            throw .invalidHeader("attributes that nobody has defined")
+            throw .invalidHeader("unknown attributes")
         }
         guard header.attributes & Attribute.deleteHorizon == 0 else {
             throw .invalidHeader("producers may not set a delete horizon")
         }
         guard header.timestampType == .createTime else {
-            throw .invalidTimestamp("producers may not claim log append time")
+            throw .invalidTimestamp("producers may not set the timestamp type to LogAppendTime")
         }
         guard header.recordCount > 0 else { throw .invalidHeader("no records") }
         guard Int64(header.recordCount) == Int64(header.lastOffsetDelta) + 1 else {
@@ -172,12 +172,12 @@ package struct AppendRules: Sendable, Hashable {
         }
     }
 
-    /// So many refused records of a batch are named.
+    /// The maximum number of rejected records that are reported per batch.
     private static let mostRefused = 10_000
 
-    /// Checks each record, and returns the largest timestamp.
+    /// Validates each record, and returns the largest timestamp.
     ///
-    /// - Throws: for records that the topic does not take, all of them, so that producers can tell them from the others.
+    /// - Throws: `refusedRecords` with all records that violate the topic's rules, so that producers can identify them.
     private func checkRecords(
         of header: RecordBatchHeader, in records: UnsafeRawBufferPointer
     ) throws(RecordError) -> Int64 {
@@ -194,7 +194,7 @@ package struct AppendRules: Sendable, Hashable {
         for index in 0..<Int(header.recordCount) {
             let record = try RecordLayout(&cursor, index: index)
             guard record.offsetDelta == index else {
-                throw .invalidRecord(index: index, "its offset delta is not its place in the batch")
+                throw .invalidRecord(index: index, "its offset delta does not match its index")
             }
             let (timestamp, overflow) =
                 header.baseTimestamp.addingReportingOverflow(record.timestampDelta)
@@ -206,11 +206,11 @@ package struct AppendRules: Sendable, Hashable {
                 refused.append(Int32(index))
                 if refusal == nil, isInTime {
                     refusal = .invalidRecord
-                    flaw = "it has no key, and the topic is compacted, which goes by keys"
+                    flaw = "it has no key, which a compacted topic requires"
                 } else if refusal == nil {
                     refusal = .invalidTimestamp
                     flaw =
-                        "it is of \(timestamp), and the topic takes \(accepted.lowerBound)"
+                        "its timestamp is \(timestamp), and the topic accepts \(accepted.lowerBound)"
                         + " to \(accepted.upperBound)"
                 }
                 if refused.count == Self.mostRefused { break }
@@ -225,9 +225,9 @@ package struct AppendRules: Sendable, Hashable {
         return maxTimestamp
     }
 
-    // MARK: Changes
+    // MARK: Rewriting
 
-    /// The batch as it is to be stored; `nil` when that is how it came.
+    /// Returns the batch in its stored form; `nil` if it is stored unchanged.
     private func rewritten(
         _ batch: ByteBuffer, _ header: RecordBatchHeader, latest: Int64, decompressed: ByteBuffer?
     ) throws(RecordError) -> (batch: ByteBuffer, header: RecordBatchHeader)? {
@@ -247,7 +247,7 @@ package struct AppendRules: Sendable, Hashable {
             header.seal(&stamped)
             other = stamped
         } else if header.maxTimestamp != latest {
-            // Searches by time rely on it, and some clients leave it to the broker.
+            // Timestamp lookups rely on this field, and some clients leave it to the broker.
             header.maxTimestamp = latest
             var mended = other ?? batch
             header.seal(&mended)

@@ -6,7 +6,7 @@ private func memmem(
     _ haystack: UnsafeRawPointer, _ count: Int, _ needle: UnsafeRawPointer, _ needleCount: Int
 ) -> UnsafeRawPointer?
 
-/// Searches and comparisons by the C library, which looks at many bytes at a time.
+/// Searches and comparisons that use the C library's vectorized routines.
 extension UnsafeRawBufferPointer {
     /// Whether `needle` is somewhere in these bytes; an empty one always is.
     func has(_ needle: [UInt8]) -> Bool {
@@ -23,7 +23,7 @@ extension UnsafeRawBufferPointer {
         return memcmp(baseAddress, other, count) == 0
     }
 
-    /// Where `byte` first is, from `start` on.
+    /// Returns the first index of `byte` at or after `start`.
     func find(_ byte: UInt8, from start: Int = 0) -> Int? {
         guard let baseAddress, start < count,
             let found = memchr(baseAddress + start, Int32(byte), count - start)

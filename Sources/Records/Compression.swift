@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// How the records of a batch are compressed; the values are the format's.
+/// A batch's compression codec; the raw values are those of the record format.
 package enum Compression: UInt8, Sendable, CaseIterable {
     case none = 0
     case gzip = 1
@@ -8,12 +8,12 @@ package enum Compression: UInt8, Sendable, CaseIterable {
     case lz4 = 3
     case zstd = 4
 
-    /// The most bytes that the records of one compressed batch may have once decompressed.
+    /// The maximum decompressed size of one batch's records.
     ///
-    /// The same for whoever writes, stores or reads a batch, so that what was accepted can be read.
+    /// Producers, brokers and consumers share this limit, so that every accepted batch can be read.
     package static let maxDecompressedBytes = 64 << 20
 
-    /// What configurations call it.
+    /// The codec's name in configurations.
     package var name: String {
         switch self {
         case .none: "none"
@@ -42,11 +42,10 @@ extension Compression {
         }
     }
 
-    /// What `bytes`, all of them, were made of.
+    /// Decompresses all of `bytes`.
     ///
-    /// Memory is taken for what really comes out, at most twice `limit`.
-    /// - Throws: `invalidCompression` for bytes that are not a whole stream of this codec, and
-    ///   `decompressedTooLarge` for more than `limit` bytes.
+    /// Memory is allocated for the actual output, at most twice `limit`.
+    /// - Throws: `invalidCompression` for a corrupt or incomplete stream, and `decompressedTooLarge` above `limit`.
     package func decompress(
         _ bytes: UnsafeRawBufferPointer, limit: Int = maxDecompressedBytes
     ) throws(RecordError) -> ByteBuffer {
@@ -62,12 +61,12 @@ extension Compression {
     }
 }
 
-/// Takes what a decoder gives out and never more than `limit` bytes of it.
+/// Collects a decoder's output, up to `limit` bytes.
 struct BoundedOutput {
     let limit: Int
     private(set) var buffer: ByteBuffer
 
-    /// - Parameter compressed: the size of the input, of which the output is likely a few times.
+    /// - Parameter compressed: the input size, from which the initial capacity is estimated.
     init(limit: Int, expecting compressed: Int) {
         self.limit = max(0, limit)
         let capacity = compressed < self.limit / 4 ? compressed * 4 : self.limit
@@ -78,10 +77,9 @@ struct BoundedOutput {
     var count: Int { buffer.readableBytes }
     var remaining: Int { limit - count }
 
-    /// Lets `body` write into free memory, of which there is some; it returns how much it wrote.
+    /// Calls `body` with a non-empty free buffer; `body` returns the number of bytes written.
     ///
-    /// One byte more than the limit is offered, by which a stream that ends in time is told from
-    /// one that does not.
+    /// One byte beyond the limit is offered, to distinguish a stream that ends at the limit from a longer one.
     mutating func write(
         _ body: (UnsafeMutableRawBufferPointer) throws(RecordError) -> Int
     ) throws(RecordError) {
@@ -92,7 +90,7 @@ struct BoundedOutput {
         guard remaining >= 0 else { throw .decompressedTooLarge(limit: limit) }
     }
 
-    /// Lets `body` write into `room` bytes of free memory or more; it returns how much it wrote.
+    /// Calls `body` with at least `minimumBytes` free bytes; `body` returns the number of bytes written.
     mutating func write(
         room: Int, _ body: (UnsafeMutableRawBufferPointer) throws(RecordError) -> Int
     ) throws(RecordError) {

@@ -2,7 +2,7 @@ internal import CZlib
 internal import Essentials
 internal import NIOCore
 
-/// RFC 1952: one gzip member, or several one after the other.
+/// The gzip format (RFC 1952), with one or more concatenated members.
 enum GzipCodec {
     /// A window of 32 KB, and 16 for gzip's frame instead of zlib's.
     private static let windowBits: Int32 = 15 + 16
@@ -57,10 +57,10 @@ enum GzipCodec {
             case Z_STREAM_END:
                 guard stream.pointee.avail_in > 0 else { return }
                 result = inflateReset(stream)
-                invariant(result == Z_OK, "zlib can't begin anew: \(result)")
+                invariant(result == Z_OK, "zlib can't reset its stream: \(result)")
             case Z_BUF_ERROR:
-                // There is always room, so it is input that is missing.
-                throw .invalidCompression(.gzip, "it is cut off")
+                // There is always output space, so input is missing.
+                throw .invalidCompression(.gzip, "it is truncated")
             default:
                 let reason = stream.pointee.msg.map { String(cString: $0) } ?? "error \(result)"
                 throw .invalidCompression(.gzip, reason)
@@ -68,7 +68,7 @@ enum GzipCodec {
         }
     }
 
-    /// zlib keeps a pointer to its stream, which must not move therefore.
+    /// Allocates the stream on the heap, because zlib keeps a pointer to it.
     private static func withStream<E: Error>(
         _ body: (UnsafeMutablePointer<z_stream>) throws(E) -> Void
     ) throws(E) {
@@ -78,7 +78,7 @@ enum GzipCodec {
         try body(stream)
     }
 
-    /// A batch is below 2 GiB, which zlib can count.
+    /// Sets the input; a batch is below 2 GiB, so its size fits zlib's counter.
     private static func feed(
         _ bytes: UnsafeRawBufferPointer, to stream: UnsafeMutablePointer<z_stream>
     ) {

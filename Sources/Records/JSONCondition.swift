@@ -1,9 +1,9 @@
 package import Essentials
 
-/// Says of a JSON text whether it has something, or a certain value, at a path.
+/// Tests whether a JSON text has any value, or a specific value, at a path.
 ///
-/// The text is walked once and never made into values. What lies beside the path is passed over without being checked,
-/// and a text that stops making sense before the path is reached does not match.
+/// The text is scanned once, without building values. Anything off the path is skipped unvalidated, and a text that is
+/// malformed before the path is reached does not match.
 package struct JSONCondition: Sendable {
     enum Step: Equatable, Sendable {
         case member([UInt8])
@@ -12,25 +12,25 @@ package struct JSONCondition: Sendable {
         case any
     }
 
-    /// As it was written.
+    /// The path as the user wrote it.
     package let path: String
-    /// The text of a string, or a number, `true`, `false` or `null` as it is written; `nil` for anything.
+    /// A string's contents, or a number, `true`, `false` or `null` as written; `nil` matches any value.
     package let value: String?
     let steps: [Step]
     private let valueBytes: [UInt8]?
-    /// Bytes that a text has if it matches, unless it writes them with `\u`.
+    /// Byte sequences that every matching text contains, unless it escapes them with `\u`.
     private let needles: [[UInt8]]
 
-    /// The walk calls itself once for each step, so this bounds its stack.
+    /// Bounds the stack depth, since matching recurses once per step.
     private static let maxSteps = 32
 
     /// - Parameter path: such as `customer.id`, `$.items[0].sku`, `items[*].sku` or `["a.b"]`.
-    /// - Throws: `INVALID_REQUEST` if that is no path.
+    /// - Throws: `INVALID_REQUEST` if the path is invalid.
     package init(path: String, value: String?) throws(Failure) {
         guard let steps = Self.steps(of: path), steps.count <= Self.maxSteps else {
             throw Failure(
                 .invalidRequest,
-                "'\(path.prefix(100))' is no JSON path: write up to \(Self.maxSteps) steps, as in customer.id,"
+                "'\(path.prefix(100))' is not a JSON path: use up to \(Self.maxSteps) steps, as in customer.id,"
                     + #" items[0].sku, items[*].sku or ["a.b"]"#)
         }
         self.path = path
@@ -96,7 +96,7 @@ package struct JSONCondition: Sendable {
 }
 
 extension JSONScanner {
-    /// Looks into the value that begins here, and ends behind it unless it matches; `nil` if the text is no JSON.
+    /// Matches the value at the current position, skipping past it unless it matches; `nil` for malformed JSON.
     fileprivate mutating func finds(_ steps: ArraySlice<JSONCondition.Step>, _ wanted: [UInt8]?)
         -> Bool?
     {
@@ -129,12 +129,12 @@ extension JSONScanner {
         return take(end) ? false : nil
     }
 
-    /// Skips a value in which nothing is found; `nil` if it does not end.
+    /// Skips a value and returns `false`; `nil` if it is unterminated.
     private mutating func passValue() -> Bool? { skipValue() ? false : nil }
 
-    /// Whether the inside of a JSON string stands for `wanted`.
+    /// Returns whether the contents of a JSON string equal `wanted` once unescaped.
     private static func spells(_ text: UnsafeRawBufferPointer, _ wanted: [UInt8]) -> Bool {
-        // An escape is longer than what it stands for, but never more than six times as long.
+        // An escape sequence is longer than its character, but at most six times as long.
         guard text.count >= wanted.count, text.count / 6 <= wanted.count else { return false }
         guard text.find(.backslash) != nil else { return text.equals(wanted) }
         return withUnsafeTemporaryAllocation(byteCount: text.count, alignment: 1) { plain in

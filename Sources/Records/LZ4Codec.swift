@@ -2,9 +2,9 @@ internal import CLZ4
 internal import Essentials
 internal import NIOCore
 
-/// The LZ4 frame format: one frame, or several one after the other.
+/// The LZ4 frame format, with one or more concatenated frames.
 enum LZ4Codec {
-    /// What Kafka's own reader takes: blocks that don't depend on each other, of 64 KB.
+    /// Independent blocks of 64 KB, which Kafka's own reader requires.
     private static func preferences(size: Int) -> LZ4F_preferences_t {
         var preferences = LZ4F_preferences_t()
         preferences.frameInfo.blockSizeID = LZ4F_max64KB
@@ -32,7 +32,7 @@ enum LZ4Codec {
         invariant(LZ4F_isError(created) == 0, "lz4 can't decompress: \(message(created))")
         defer { LZ4F_freeDecompressionContext(context) }
         var position = 0
-        // What the frame still lacks, roughly; 0 at its end.
+        // LZ4's estimate of the frame's remaining input; 0 at its end.
         var missing = 1
         while position < bytes.count || missing != 0 {
             var consumed = 0
@@ -50,7 +50,7 @@ enum LZ4Codec {
             }
             position += consumed
             if consumed == 0, produced == 0, missing != 0 {
-                throw .invalidCompression(.lz4, "it is cut off")
+                throw .invalidCompression(.lz4, "it is truncated")
             }
         }
     }

@@ -1,9 +1,9 @@
 package import Essentials
 package import NIOCore
 
-/// Builds one record batch in place: each record is encoded once, where it stays.
+/// Builds a record batch in place, encoding each record once.
 ///
-/// Compression comes last, over all records at once.
+/// Compression is applied at the end, to all records at once.
 package struct RecordBatchBuilder: Sendable {
     private let givenTimestamp: Int64?
     private let attributes: UInt16
@@ -11,7 +11,7 @@ package struct RecordBatchBuilder: Sendable {
     package var producerEpoch: Int16 = -1
     package var baseSequence: Int32 = -1
 
-    /// Room for the header, then the records so far.
+    /// Space for the header, then the records so far.
     private var buffer: ByteBuffer
     private var baseTimestamp: Int64
     private var maxTimestamp: Int64 = -1
@@ -22,12 +22,11 @@ package struct RecordBatchBuilder: Sendable {
     package var byteCount: Int { buffer.readableBytes }
     package var isEmpty: Bool { recordCount == 0 }
 
-    /// An empty batch.
+    /// Creates an empty batch.
     ///
     /// - Parameters:
-    ///   - timestamp: what the records' timestamps are stored relative to; the first record's
-    ///     unless given.
-    ///   - capacity: the bytes to make room for at once.
+    ///   - timestamp: the base timestamp; by default, that of the first record.
+    ///   - capacity: the initial buffer size in bytes.
     package init(
         timestamp: Int64? = nil, isControl: Bool = false, isTransactional: Bool = false,
         capacity: Int = 512
@@ -64,7 +63,7 @@ package struct RecordBatchBuilder: Sendable {
         }
     }
 
-    /// Adds a record whose key and value are copied from where they lie.
+    /// Adds a record, copying its key and value from raw memory.
     package mutating func appendBytes(
         key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer?,
         headers: [RecordHeader] = [], timestamp: Int64
@@ -102,9 +101,9 @@ package struct RecordBatchBuilder: Sendable {
         }
     }
 
-    /// The finished batch; the builder is empty afterwards.
+    /// Returns the finished batch, and resets the builder.
     ///
-    /// - Parameter compression: left out where it would not make the batch smaller.
+    /// - Parameter compression: skipped if it would not make the batch smaller.
     package mutating func finish(
         baseOffset: Offset = 0, leaderEpoch: LeaderEpoch = .none, compression: Compression = .none
     ) -> ByteBuffer {
@@ -119,7 +118,7 @@ package struct RecordBatchBuilder: Sendable {
         recordCount = 0
 
         var batch = buffer
-        // Without memory until the next record, so that `batch` is the only owner: nothing is copied.
+        // Replace the buffer first, so that `batch` is uniquely referenced and is not copied.
         buffer = Self.freshBuffer(capacity: RecordBatchHeader.size)
         header.seal(&batch)
         return RecordBatches.compressing(batch, with: compression)

@@ -17,7 +17,7 @@ package enum TimestampType: Sendable {
 ///
 /// Base offset and leader epoch lie outside the checksum, so that the leader can stamp them.
 package struct RecordBatchHeader: Hashable, Sendable {
-    /// The header's bytes.
+    /// The header's size in bytes.
     package static let size = 61
     /// The bytes before `batchLength` starts to count.
     package static let lengthOverhead = 12
@@ -29,7 +29,7 @@ package struct RecordBatchHeader: Hashable, Sendable {
     package var crc: UInt32
     package var attributes: UInt16
     package var lastOffsetDelta: Int32
-    /// What the records' timestamp deltas add to; milliseconds since 1970, or -1 for none.
+    /// The base of the records' timestamp deltas, in milliseconds since 1970; -1 for none.
     package var baseTimestamp: Int64
     package var maxTimestamp: Int64
     /// -1 unless the producer is idempotent.
@@ -58,7 +58,7 @@ package struct RecordBatchHeader: Hashable, Sendable {
         static let logAppendTime: UInt16 = 1 << 3
         static let transactional: UInt16 = 1 << 4
         static let control: UInt16 = 1 << 5
-        /// The base timestamp is the time at which tombstones may go (KIP-534).
+        /// The base timestamp is the time at which tombstones may be removed (KIP-534).
         static let deleteHorizon: UInt16 = 1 << 6
         static let known: UInt16 = 0b111_1111
     }
@@ -71,7 +71,7 @@ package struct RecordBatchHeader: Hashable, Sendable {
     package var isControl: Bool { attributes & Attribute.control != 0 }
     package var isTransactional: Bool { attributes & Attribute.transactional != 0 }
 
-    /// `nil` for a codec that nobody has defined; the parser lets none through.
+    /// `nil` for an unknown codec, which the parser rejects.
     package var compression: Compression? {
         Compression(rawValue: UInt8(attributes & Attribute.compression))
     }
@@ -98,9 +98,9 @@ package struct RecordBatchHeader: Hashable, Sendable {
         self.recordCount = Int32(recordCount)
     }
 
-    /// Parses the header of the batch at `index` of `buffer`, all of which must be there.
+    /// Parses the header of the batch at `index`; `buffer` must contain the whole batch.
     ///
-    /// The fields are within their bounds afterwards; the checksum has not been looked at.
+    /// Validates the fields' bounds, but not the checksum.
     package init(_ buffer: ByteBuffer, at index: Int) throws(RecordError) {
         let start = index - buffer.readerIndex
         self = try buffer.withUnsafeReadableBytes { bytes throws(RecordError) in
@@ -111,7 +111,7 @@ package struct RecordBatchHeader: Hashable, Sendable {
         }
     }
 
-    /// Parses the header of the batch that starts at `start`, all of which must be there.
+    /// Parses the header of the batch at `start`; `bytes` must contain the whole batch.
     init(ofWholeBatch bytes: UnsafeRawBufferPointer, at start: Int) throws(RecordError) {
         let available = bytes.count - start
         guard available >= Self.size else {
@@ -123,12 +123,12 @@ package struct RecordBatchHeader: Hashable, Sendable {
         }
     }
 
-    /// Parses a header from its own bytes; the batch behind it may be missing or cut.
+    /// Parses a header alone; the rest of the batch may be missing or truncated.
     package init(parsing bytes: UnsafeRawBufferPointer) throws(RecordError) {
         guard bytes.count >= Self.size else {
             throw .incomplete(needed: Self.size, available: bytes.count)
         }
-        // Before anything else: in other formats the other fields mean something else.
+        // Check the magic first: other formats have other fields.
         let magic = bytes.integer(at: Position.magic, as: Int8.self)
         guard magic == 2 else { throw .unsupportedMagic(magic) }
         batchLength = bytes.integer(at: Position.batchLength)
@@ -155,10 +155,10 @@ package struct RecordBatchHeader: Hashable, Sendable {
         guard baseOffset >= 0 else { throw .invalidHeader("negative base offset") }
         guard lastOffsetDelta >= 0 else { throw .invalidHeader("negative last offset delta") }
         guard baseOffset.rawValue < .max - Int64(Int32.max) else {
-            throw .invalidHeader("base offset beyond the largest there can be")
+            throw .invalidHeader("base offset too large")
         }
         guard leaderEpoch >= .none else { throw .invalidHeader("negative leader epoch") }
-        // Fewer than offsets after compaction, but never more.
+        // Compaction leaves fewer records than offsets, but never more.
         guard recordCount >= 0, Int64(recordCount) <= Int64(lastOffsetDelta) + 1 else {
             throw .invalidHeader("record count does not fit the offsets")
         }
@@ -167,16 +167,14 @@ package struct RecordBatchHeader: Hashable, Sendable {
         }
     }
 
-    /// Writes this header at the start of `batch`, with the length and checksum that it has now.
-    ///
-    /// The first 61 readable bytes are written over.
+    /// Overwrites the first 61 bytes of `batch` with this header, updating length and checksum.
     mutating func seal(_ batch: inout ByteBuffer) {
         writeFields(to: &batch)
         crc = Self.checksum(of: batch, upTo: batch.readableBytes)
         batch.setInteger(crc, at: batch.readerIndex + Position.crc)
     }
 
-    /// Does what `seal` does for the batch that this header was read from, without going over its records again.
+    /// Like `seal`, for the batch that this header was parsed from, without checksumming its records again.
     mutating func reseal(_ batch: inout ByteBuffer) {
         let old = Self.checksum(of: batch, upTo: Self.size)
         writeFields(to: &batch)
@@ -218,7 +216,7 @@ package struct RecordBatchHeader: Hashable, Sendable {
         buffer.setInteger(leaderEpoch.rawValue, at: index + Position.leaderEpoch)
     }
 
-    /// Throws unless the bytes of the batch, `bytes`, are those its checksum was made of.
+    /// Throws unless the CRC of the batch in `bytes` matches the header's.
     package func checkCRC(_ bytes: UnsafeRawBufferPointer) throws(RecordError) {
         guard bytes.count >= totalSize else {
             throw .incomplete(needed: totalSize, available: bytes.count)

@@ -1,29 +1,28 @@
 package import Essentials
 package import NIOCore
 
-/// One record as compaction sees it, without copies.
+/// A record's offset and key for compaction, without copies.
 package struct RecordSummary {
     package let offset: Offset
-    /// `nil` for a record without one.
+    /// `nil` for a record without a key.
     package let key: UnsafeRawBufferPointer?
-    /// Whether the record says that its key is deleted.
     package let isTombstone: Bool
 }
 
-/// What is left of a batch.
+/// The result of filtering a batch.
 package enum FilteredBatch {
-    /// All of it, byte for byte.
+    /// The batch is kept byte for byte.
     case unchanged
     /// Fewer records, or a new delete horizon.
     case changed(ByteBuffer, RecordBatchHeader)
-    /// No record at all.
+    /// No record remains.
     case emptied
 }
 
 extension RecordBatches {
-    /// Shows `body` every record of a whole batch, in order, until it returns false.
+    /// Calls `body` for each record of a batch, in order, until it returns `false`.
     ///
-    /// The checksum is the caller's to check.
+    /// The caller must verify the checksum.
     package static func forEachRecord(
         of batch: ByteBuffer, _ header: RecordBatchHeader,
         _ body: (RecordSummary) -> Bool
@@ -37,14 +36,14 @@ extension RecordBatches {
         }
     }
 
-    /// A whole batch with those of its records that `isKept` is true for.
+    /// Filters a batch, keeping the records for which `isKept` is true.
     ///
-    /// The batch keeps its offsets, epoch, producer, sequences and codec, and each record its offset and
-    /// timestamp, whatever is left of it.
-    /// - Parameter deleteHorizon: when tombstones and markers in it may go, in milliseconds since 1970
-    ///   (KIP-534), for a batch that doesn't say so yet and has some left; a compressed one that would
-    ///   become larger than readers take goes without. `RecordBatchHeader.purgedHorizon` is set in any
-    ///   batch, and replaces an earlier horizon.
+    /// S9: compaction keeps order and offsets. The batch keeps its offset range, epoch, producer, sequences and codec,
+    /// and each record its offset and timestamp.
+    /// - Parameter deleteHorizon: when the remaining tombstones and markers may be removed, in milliseconds since 1970
+    ///   (KIP-534). It is not set if the batch has a horizon already, or is compressed and would exceed
+    ///   `maxDecompressedBytes`. `RecordBatchHeader.purgedHorizon` applies to any batch, and replaces an earlier
+    ///   horizon.
     package static func filtering(
         _ batch: ByteBuffer, _ header: RecordBatchHeader, deleteHorizon: Int64?,
         maxDecompressedBytes: Int = Compression.maxDecompressedBytes,
@@ -98,9 +97,9 @@ extension RecordBatches {
         }
     }
 
-    /// What is left of a batch without records that is still needed for its producer's sequences.
+    /// Returns an empty batch that preserves its producer's sequence numbers.
     ///
-    /// It is part of no transaction any more: none of its marker's effects are left.
+    /// The batch is no longer transactional, since nothing remains for its marker to affect.
     package static func emptied(
         _ header: RecordBatchHeader, isPurged: Bool
     ) -> (ByteBuffer, RecordBatchHeader) {
@@ -111,9 +110,9 @@ extension RecordBatches {
         return sealing(UnsafeRawBufferPointer(start: nil, count: 0), header, with: .none)
     }
 
-    /// A batch without records that stands for the offsets of some that were removed.
+    /// Returns an empty batch that covers the offsets of removed batches.
     ///
-    /// - Parameter epoch: the leader epoch of all that it stands for.
+    /// - Parameter epoch: the leader epoch of all the removed batches.
     package static func placeholder(
         _ offsets: Range<Offset>, epoch: LeaderEpoch, isPurged: Bool = false
     ) -> (ByteBuffer, RecordBatchHeader) {
@@ -127,10 +126,9 @@ extension RecordBatches {
         return sealing(UnsafeRawBufferPointer(start: nil, count: 0), header, with: .none)
     }
 
-    /// The batches, of which the first, if it is a placeholder, begins at `offset` at the earliest.
+    /// Trims a leading placeholder so that it starts no earlier than `offset`.
     ///
-    /// Replicas are compacted one by one, so that a leader's placeholder may begin below the end of a
-    /// follower's log.
+    /// Replicas compact independently, so a leader's placeholder may start below a follower's log end offset.
     package static func trimmingPlaceholder(_ batches: ByteBuffer, to offset: Offset) -> ByteBuffer
     {
         guard let header = try? RecordBatchHeader(batches, at: batches.readerIndex),
@@ -149,7 +147,7 @@ extension RecordBatches {
         return trimmed
     }
 
-    // MARK: Parts
+    // MARK: Parsing
 
     private static func records(
         of batch: ByteBuffer, _ header: RecordBatchHeader
@@ -180,7 +178,7 @@ extension RecordBatches {
         do throws(ByteCursor.Overrun) {
             try cursor.skip(layout.end - cursor.position)
         } catch {
-            throw .invalidRecord(index: index, "a length does not fit")
+            throw .invalidRecord(index: index, "a length is invalid")
         }
         let summary = RecordSummary(
             offset: header.baseOffset + Int64(layout.offsetDelta),
@@ -191,8 +189,7 @@ extension RecordBatches {
 }
 
 extension RecordBatchHeader {
-    /// When tombstones and markers in the batch may go, in milliseconds since 1970; `nil` while that is
-    /// open.
+    /// When the batch's tombstones and markers may be removed, in milliseconds since 1970; `nil` if not yet set.
     package var deleteHorizon: Int64? {
         attributes & Attribute.deleteHorizon == 0 ? nil : baseTimestamp
     }
@@ -202,8 +199,9 @@ extension RecordBatchHeader {
 
     /// Whether compaction has removed an expired tombstone or transaction marker from these offsets.
     ///
-    /// A replica that copied earlier offsets before that may hold records which only the removed one would hide
-    /// (P24). The mark is part of the batch, so it is replicated, and is durable together with the removal.
+    /// P24: a purged batch says so. A replica that copied earlier offsets before the purge may hold records that only
+    /// the removed one would hide. The mark is part of the batch, so it is replicated, and is durable together with the
+    /// removal.
     package var isPurged: Bool { deleteHorizon == Self.purgedHorizon }
 
     /// Only for a batch without records: the timestamps of records are relative to the horizon.
@@ -212,21 +210,21 @@ extension RecordBatchHeader {
         baseTimestamp = Self.purgedHorizon
     }
 
-    /// Whether the batch only stands for offsets whose records were removed.
+    /// Whether the batch only covers offsets whose records were removed.
     package var isPlaceholder: Bool { recordCount == 0 && producerID < 0 && !isControl }
 }
 
 extension RecordLayout {
-    /// Writes the record anew with another timestamp delta.
+    /// Re-encodes the record with a different timestamp delta.
     ///
     /// - Parameters:
-    ///   - record: its bytes.
-    ///   - start: what its layout's ranges count from.
+    ///   - record: the record's bytes.
+    ///   - start: the position of `record` in the bytes that the layout's ranges index.
     fileprivate func write(
         _ record: UnsafeRawBufferPointer, from start: Int, timestampDelta: Int64,
         to output: inout ByteBuffer
     ) {
-        // What follows the offset delta is copied; what lies before it is of known size.
+        // Everything after the offset delta is copied unchanged.
         let rest = UnsafeRawBufferPointer(rebasing: record[(afterOffset - start)...])
         let length =
             1 + Varint.size(timestampDelta) + Varint.size(Int64(offsetDelta)) + rest.count

@@ -1,8 +1,8 @@
 package import NIOCore
 
-/// Checks on buffers that hold whole record batches, one after the other.
+/// Operations on buffers of complete record batches.
 package enum RecordBatches {
-    /// The headers of the whole batches that `buffer` consists of, checksums checked.
+    /// Returns the headers of all batches in `buffer`, verifying their checksums.
     package static func headers(of buffer: ByteBuffer) throws(RecordError) -> [RecordBatchHeader] {
         try buffer.withUnsafeReadableBytes { bytes throws(RecordError) in
             var headers: [RecordBatchHeader] = []
@@ -17,15 +17,14 @@ package enum RecordBatches {
         }
     }
 
-    /// Checks all that a leader must know before it appends what a client sent.
+    /// Validates produced batches with the default rules, and returns their headers.
     package static func validateForAppend(
         _ buffer: ByteBuffer, maxBatchBytes: Int
     ) throws(RecordError) -> [RecordBatchHeader] {
         try AppendRules(maxBatchBytes: maxBatchBytes).apply(to: buffer).headers
     }
 
-    /// `batch`, a whole one and not compressed, with its records compressed; the batch as it is where
-    /// that does not make it smaller.
+    /// Compresses an uncompressed batch; returns it unchanged if that would not make it smaller.
     package static func compressing(_ batch: ByteBuffer, with codec: Compression) -> ByteBuffer {
         guard let header = try? RecordBatchHeader(batch, at: batch.readerIndex) else {
             return batch
@@ -33,7 +32,7 @@ package enum RecordBatches {
         return compressing(batch, header, with: codec)?.batch ?? batch
     }
 
-    /// The same, with its header; `nil` where that does not make it smaller.
+    /// Returns the compressed batch and its header; `nil` if it would not be smaller.
     static func compressing(
         _ batch: ByteBuffer, _ header: RecordBatchHeader, with codec: Compression
     ) -> (batch: ByteBuffer, header: RecordBatchHeader)? {
@@ -48,7 +47,7 @@ package enum RecordBatches {
         }
     }
 
-    /// A batch of uncompressed `records`, with what `header` says but for the codec.
+    /// Builds a batch from uncompressed `records` and `header`, compressed with `codec`.
     static func sealing(
         _ records: UnsafeRawBufferPointer, _ header: RecordBatchHeader, with codec: Compression
     ) -> (batch: ByteBuffer, header: RecordBatchHeader) {
@@ -63,9 +62,9 @@ package enum RecordBatches {
         return (batch, header)
     }
 
-    /// Gives a batch its producer's numbers, for brokers to take it once.
+    /// Sets a batch's producer id, epoch and base sequence, by which brokers deduplicate it.
     ///
-    /// One that can't be read stays as it is.
+    /// A malformed batch is left unchanged.
     package static func number(
         _ batch: inout ByteBuffer, producerID: Int64, producerEpoch: Int16, baseSequence: Int32,
         isTransactional: Bool = false

@@ -1,43 +1,41 @@
 package import Essentials
 
-/// What is wrong with bytes that should be record batches.
+/// An error in parsing or validating record batches.
 package enum RecordError: Error, Hashable, Sendable {
     /// The bytes end before the batch does.
     case incomplete(needed: Int, available: Int)
-    /// The batch's length field can't be true.
+    /// The batch's length field is out of range.
     case invalidLength(Int32)
-    /// Another format than record batch v2.
+    /// The format is not record batch v2.
     case unsupportedMagic(Int8)
-    /// The bytes are not those that the checksum was made of.
     case checksumMismatch(stored: UInt32, computed: UInt32)
-    /// A header field breaks the format's rules.
+    /// A header field is invalid.
     case invalidHeader(String)
-    /// Record `index` of its batch breaks the format's rules.
+    /// Record `index` of the batch is malformed.
     case invalidRecord(index: Int, String)
     case invalidTimestamp(String)
-    /// The topic does not take these records, by their places in the batch; the text says what is wrong with the first.
+    /// The records at these indexes violate the topic's rules; the text describes the first.
     case refusedRecords([Int32], ErrorCode, String)
     case tooLarge(bytes: Int, limit: Int)
     case unsupportedCompression(UInt8)
-    /// The records are not what the codec makes.
+    /// The compressed records are corrupt.
     case invalidCompression(Compression, String)
-    /// More comes out of the compressed records than a batch may hold.
+    /// The decompressed records exceed the limit.
     case decompressedTooLarge(limit: Int)
-    /// Only the cluster itself writes control batches.
+    /// Only brokers write control batches.
     case controlBatchRefused
     /// There is nothing to append.
     case noBatches
 }
 
 extension RecordError {
-    /// The name under which a client hears of it.
+    /// The error code that a client receives.
     package var code: ErrorCode {
         switch self {
         case .incomplete, .invalidLength, .checksumMismatch: .corruptMessage
         case .unsupportedMagic, .invalidHeader, .invalidRecord, .invalidCompression,
             .controlBatchRefused, .noBatches:
-            // Not CORRUPT_MESSAGE, after which clients send the same batch again, only for it to be refused
-            // again.
+            // Not CORRUPT_MESSAGE, which is retriable: clients would resend the same invalid batch.
             .invalidRecord
         case .invalidTimestamp: .invalidTimestamp
         case .refusedRecords(_, let code, _): code
@@ -48,7 +46,7 @@ extension RecordError {
 }
 
 extension RecordError {
-    /// The records that are wrong, by their places in the batch; empty if the error is not about single ones.
+    /// The indexes of the invalid records; empty if the error concerns the whole batch.
     package var records: [Int32] {
         switch self {
         case .refusedRecords(let records, _, _): records
@@ -62,13 +60,13 @@ extension RecordError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .incomplete(let needed, let available):
-            "the record batch is cut off: it needs \(needed) bytes, and \(available) are there"
+            "the record batch is truncated: it needs \(needed) bytes, and has \(available)"
         case .invalidLength(let length):
-            "the record batch gives its length as \(length)"
+            "the record batch has the invalid length \(length)"
         case .unsupportedMagic(let magic):
             "the record batch has format version \(magic); only version 2 is supported"
         case .checksumMismatch(let stored, let computed):
-            "the record batch is damaged: its checksum is \(stored), and its bytes give \(computed)"
+            "the record batch is corrupt: stored checksum \(stored), computed checksum \(computed)"
         case .invalidHeader(let flaw):
             "the record batch's header is invalid: \(flaw)"
         case .invalidRecord(let index, let flaw):
@@ -76,8 +74,8 @@ extension RecordError: CustomStringConvertible {
         case .invalidTimestamp(let flaw):
             "the record batch's timestamps are invalid: \(flaw)"
         case .refusedRecords(let records, _, let flaw):
-            "record \(records.first ?? 0) of the batch is refused: \(flaw)"
-                + (records.count > 1 ? " (\(records.count) records are refused)" : "")
+            "record \(records.first ?? 0) of the batch is rejected: \(flaw)"
+                + (records.count > 1 ? " (\(records.count) records are rejected)" : "")
         case .tooLarge(let bytes, let limit):
             "the record batch has \(bytes) bytes, more than the limit of \(limit); "
                 + "send smaller batches or raise max.message.bytes"

@@ -1,16 +1,16 @@
 package import Essentials
 package import NIOCore
 
-/// What a record has to be like to be found; it has to meet every condition that is set.
+/// The conditions of a record search; a record must meet all that are set.
 package struct RecordFilter: Sendable {
-    /// The whole key.
+    /// The exact key.
     package var key: [UInt8]?
-    /// The name of one of its headers, and, if that is set, the whole value of the same header.
+    /// A header's name and, if `headerValue` is set, its exact value.
     package var headerName: [UInt8]?
     package var headerValue: [UInt8]?
-    /// Somewhere in the key or in the value.
+    /// A substring of the key or the value.
     package var text: [UInt8]?
-    /// Of the value.
+    /// A condition on the value.
     package var json: JSONCondition?
     /// In milliseconds since 1970; the end is exclusive.
     package var fromTime: Int64?
@@ -18,7 +18,7 @@ package struct RecordFilter: Sendable {
 
     package init() {}
 
-    /// `false` if no record of a whole batch can match, as far as that shows without parsing or unpacking any.
+    /// Returns `false` if no record of the batch can match, without parsing or decompressing it.
     package func mayMatch(_ header: RecordBatchHeader, _ batch: UnsafeRawBufferPointer) -> Bool {
         guard !header.isControl, header.recordCount > 0, header.maxTimestamp >= fromTime ?? .min
         else { return false }
@@ -26,7 +26,7 @@ package struct RecordFilter: Sendable {
             || mayMatch(within: batch.part(RecordBatchHeader.size..<batch.count))
     }
 
-    /// Keys, values and headers lie in uncompressed records as they are, so what is wanted must be there somewhere.
+    /// Uncompressed records contain keys, values and headers verbatim, so the search terms must occur in their bytes.
     fileprivate func mayMatch(within records: UnsafeRawBufferPointer) -> Bool {
         if let text, !records.has(text) { return false }
         if let key, !records.has(key) { return false }
@@ -35,7 +35,7 @@ package struct RecordFilter: Sendable {
         return json?.mayMatch(within: records) ?? true
     }
 
-    /// Judges all of a record but its headers.
+    /// Checks all conditions except those on headers.
     fileprivate func matches(
         _ layout: RecordLayout, timestamp: Int64, in records: UnsafeRawBufferPointer
     ) -> Bool {
@@ -49,10 +49,10 @@ package struct RecordFilter: Sendable {
     }
 }
 
-/// A record that was found, in memory of its own.
+/// A copy of a matching record.
 package struct RecordHit: Hashable, Sendable {
     package var record: Record
-    /// Something of the record was cut off or left out.
+    /// Whether part of the record was truncated or omitted.
     package var isTruncated: Bool
     /// The size of the whole value.
     package var valueBytes: Int?
@@ -64,37 +64,37 @@ package struct RecordHit: Hashable, Sendable {
     }
 }
 
-/// Gathers the records that match a filter, from batches that are handed to it in the order of their offsets.
+/// Collects the records that match a filter, from batches in offset order.
 package struct RecordSearch: Sendable {
     package let filter: RecordFilter
     private let maxHits: Int
     private let maxHitBytes: Int
     package private(set) var hits: [RecordHit] = []
-    /// About how much memory the hits take.
+    /// The approximate memory of the hits.
     package private(set) var bytesOfHits = 0
     private var hasRoom = true
 
-    /// Only a single hit may be larger.
+    /// The limit on `bytesOfHits`, which only a single hit may exceed.
     private static let maxBytesOfHits = 4 << 20
     private static let maxHeaders = 1_000
-    /// What a hit, and each of its headers, counts for by itself.
+    /// The overhead of a hit, and of each of its headers.
     private static let overheadBytes = 64
-    /// One call unpacks no further batch after so many bytes, as a few compressed bytes may stand for very many.
+    /// One call stops after decompressing this much, since a few compressed bytes may expand to very many.
     private static let maxUnpackedBytes = 8 << 20
 
-    /// - Parameter maxHitBytes: what the key, the headers and the value of a hit together are cut to.
+    /// - Parameter maxHitBytes: the size to which a hit's key, headers and value together are truncated.
     package init(_ filter: RecordFilter, maxHits: Int, maxHitBytes: Int) {
         self.filter = filter
         self.maxHits = maxHits
         self.maxHitBytes = maxHitBytes
     }
 
-    /// No more hits are taken.
+    /// Whether no more hits are accepted.
     package var isFull: Bool { hits.count >= maxHits || !hasRoom }
 
-    /// Looks through whole batches, whose checksums were compared and between which others may be missing.
+    /// Scans complete batches with verified checksums; their offsets may have gaps.
     ///
-    /// - Returns: where to go on, if it has stopped early because it is full or has unpacked much.
+    /// - Returns: the offset at which to resume, if the scan stopped early at the hit or decompression limit.
     package mutating func look(
         through batches: ByteBuffer, at offsets: Range<Offset>, leavingOut aborted: AbortedRecords
     ) throws(RecordError) -> Offset? {
@@ -126,7 +126,7 @@ package struct RecordSearch: Sendable {
         }
     }
 
-    /// Returns where to go on if this has become full.
+    /// Returns the offset at which to resume if the search has become full.
     private mutating func look(
         through records: UnsafeRawBufferPointer, of batch: RecordBatchHeader,
         at offsets: Range<Offset>
@@ -180,7 +180,7 @@ package struct RecordSearch: Sendable {
             var count = min(range.count, limit)
             if count < range.count {
                 isTruncated = true
-                // Text is cut between two characters, so that it stays valid UTF-8.
+                // Truncate between two characters, so that text stays valid UTF-8.
                 let least = max(0, count - 3)
                 while count > least, records[range.lowerBound + count] & 0xC0 == 0x80 { count -= 1 }
             }
@@ -190,7 +190,7 @@ package struct RecordSearch: Sendable {
         let key = layout.key.map { copy($0, limit: maxHitBytes) }
         var record = Record(offset: offset, timestamp: timestamp, key: key, value: nil)
         var room = maxHitBytes - (key?.readableBytes ?? 0)
-        // Neither large headers nor a large value leave the other without room.
+        // Large headers and a large value must not crowd each other out.
         let roomOfValue = min(layout.value?.count ?? 0, room / 2)
         room -= roomOfValue
         var cursor = ByteCursor(records, from: layout.headers)

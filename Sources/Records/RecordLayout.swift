@@ -1,18 +1,18 @@
-/// Where the parts of one record lie, as indexes into the bytes it was parsed from.
+/// The positions of one record's fields, as indexes into the bytes that it was parsed from.
 struct RecordLayout {
     var timestampDelta: Int64
     var offsetDelta: Int
-    /// After the offset delta: the key's length.
+    /// The index after the offset delta, where the key's length starts.
     var afterOffset: Int
     var key: Range<Int>?
     var value: Range<Int>?
     var headerCount: Int
-    /// The first header.
+    /// The index of the first header.
     var headers: Int
-    /// After the record.
+    /// The index after the record.
     var end: Int
 
-    /// Parses the record at the cursor, without its headers, and leaves the cursor at those.
+    /// Parses the record at the cursor up to its headers, and leaves the cursor there.
     @inline(__always)
     init(_ cursor: inout ByteCursor, index: Int) throws(RecordError) {
         do throws(ByteCursor.Overrun) {
@@ -28,17 +28,17 @@ struct RecordLayout {
             headerCount = try cursor.varint()
             headers = cursor.position
         } catch {
-            throw .invalidRecord(index: index, "a length does not fit")
+            throw .invalidRecord(index: index, "a length is invalid")
         }
         guard headerCount >= 0 else {
             throw .invalidRecord(index: index, "negative header count")
         }
         guard headers <= end else {
-            throw .invalidRecord(index: index, "it is longer than its length")
+            throw .invalidRecord(index: index, "its fields exceed its length")
         }
     }
 
-    /// Moves the cursor over the headers to the record's end, telling `each` where they lie.
+    /// Advances the cursor to the record's end, calling `each` with the ranges of each header.
     @inline(__always)
     func walkHeaders(
         _ cursor: inout ByteCursor, index: Int,
@@ -51,15 +51,15 @@ struct RecordLayout {
                 guard let name = try Self.range(&cursor) else { throw ByteCursor.Overrun() }
                 each(name, try Self.range(&cursor))
             } catch {
-                throw .invalidRecord(index: index, "a header's length does not fit")
+                throw .invalidRecord(index: index, "a header's length is invalid")
             }
         }
         guard cursor.position == end else {
-            throw .invalidRecord(index: index, "its parts don't add up to its length")
+            throw .invalidRecord(index: index, "its fields don't add up to its length")
         }
     }
 
-    /// The bytes that follow a length; `nil` for length -1.
+    /// Reads a length-prefixed range; `nil` for length -1.
     @inline(__always)
     private static func range(
         _ cursor: inout ByteCursor

@@ -1,7 +1,7 @@
 package import Essentials
 package import NIOCore
 
-/// A name and a value that travel with a record.
+/// A record header: a name and an optional value.
 package struct RecordHeader: Hashable, Sendable {
     package var name: String
     package var value: ByteBuffer?
@@ -33,7 +33,7 @@ package struct Record: Hashable, Sendable {
     }
 }
 
-/// Reads the records of a buffer of whole batches, in order; compressed ones a batch at a time.
+/// Reads the records of complete batches in order, decompressing one batch at a time.
 package struct RecordReader: Sendable {
     private let buffer: ByteBuffer
     private let includesControlBatches: Bool
@@ -48,18 +48,17 @@ package struct RecordReader: Sendable {
 
     /// Where the next batch starts, counted from the buffer's readable bytes.
     private var nextBatch = 0
-    /// The current batch's records: part of `buffer`, or what was compressed there.
+    /// The current batch's records: a slice of `buffer`, or its decompressed form.
     private var records = ByteBuffer()
     /// Where the next record starts, counted from the readable bytes of `records`.
     private var position = 0
-    /// Of the current batch, the records that are still to come.
+    /// The unread records of the current batch.
     private var remainingRecords = 0
 
     /// - Parameters:
-    ///   - includesControlBatches: whether their records, which users are not shown, are read too.
-    ///   - maxDecompressedBytes: the most memory that one batch's records may take; a batch with
-    ///     more ends in `decompressedTooLarge`.
-    ///   - leftOut: records of aborted transactions, which are passed over like those of control batches.
+    ///   - includesControlBatches: whether to return control records, which applications never see.
+    ///   - maxDecompressedBytes: the limit per batch; a larger one throws `decompressedTooLarge`.
+    ///   - aborted: the aborted transactions, whose records are skipped.
     package init(
         _ buffer: ByteBuffer, includesControlBatches: Bool = false, checksCRC: Bool = true,
         maxDecompressedBytes: Int = Compression.maxDecompressedBytes,
@@ -134,7 +133,7 @@ package struct RecordReader: Sendable {
         if codec == .none || header.recordCount == 0 {
             records = stored
         } else {
-            records = ByteBuffer()  // The last batch's memory is not needed while this one's grows.
+            records = ByteBuffer()  // Free the previous batch before decompressing this one.
             let limit = maxDecompressedBytes
             records = try stored.withUnsafeReadableBytes { bytes throws(RecordError) in
                 try codec.decompress(bytes, limit: limit)

@@ -2,16 +2,15 @@ internal import CSnappy
 internal import Essentials
 internal import NIOCore
 
-/// Snappy in the framing of the xerial library, which Kafka's clients write, or one raw block, which
-/// some others do; both are read.
+/// Snappy in the xerial framing that Kafka's clients write; also reads the single raw block that some others write.
 ///
-/// The framing is a header of 16 bytes, then chunks: a length (4 bytes, big-endian) and so many
-/// bytes of a raw block. A header may come again between two chunks, where streams were joined.
+/// The framing is a 16-byte header, then chunks: a 4-byte big-endian length and a raw block. The header may repeat
+/// between chunks, where streams were concatenated.
 enum SnappyCodec {
     /// 0x82, "SNAPPY", 0.
     private static let magic: [UInt8] = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0]
     private static let headerSize = 16
-    /// The uncompressed bytes of a chunk, as Kafka's clients have it.
+    /// The uncompressed chunk size, as in Kafka's clients.
     private static let chunkBytes = 32 << 10
 
     static func compress(_ bytes: UnsafeRawBufferPointer, into output: inout ByteBuffer) {
@@ -46,7 +45,7 @@ enum SnappyCodec {
         while position < bytes.count {
             if isHeader(bytes, at: position) {
                 guard bytes.count - position >= headerSize else {
-                    throw .invalidCompression(.snappy, "its header is cut off")
+                    throw .invalidCompression(.snappy, "its header is truncated")
                 }
                 let required: Int32 = bytes.integer(at: position + 12)
                 guard required == 1 else {
@@ -56,12 +55,12 @@ enum SnappyCodec {
                 continue
             }
             guard bytes.count - position >= 4 else {
-                throw .invalidCompression(.snappy, "a chunk's length is cut off")
+                throw .invalidCompression(.snappy, "a chunk's length is truncated")
             }
             let length = Int(bytes.integer(at: position, as: Int32.self))
             position += 4
             guard length > 0, length <= bytes.count - position else {
-                throw .invalidCompression(.snappy, "a chunk's length does not fit")
+                throw .invalidCompression(.snappy, "a chunk's length is invalid")
             }
             let block = UnsafeRawBufferPointer(rebasing: bytes[position..<(position + length)])
             try decompressBlock(block, into: &output)
@@ -83,16 +82,16 @@ enum SnappyCodec {
             throw .invalidCompression(.snappy, "a block does not start with its size")
         }
         guard size <= output.remaining else { throw .decompressedTooLarge(limit: output.limit) }
-        // A copy of three bytes makes 64 at most, so that a larger size can't be true.
+        // A three-byte copy element produces at most 64 bytes, so a larger size is impossible.
         guard size <= block.count * 22 else {
-            throw .invalidCompression(.snappy, "a block claims more than can be in it")
+            throw .invalidCompression(.snappy, "a block declares an impossible size")
         }
         try output.write(room: size) { free throws(RecordError) in
             var written = size
             let status = snappy_uncompress(
                 input, block.count, free.bindMemory(to: CChar.self).baseAddress, &written)
             guard status == SNAPPY_OK, written == size else {
-                throw .invalidCompression(.snappy, "a block is damaged")
+                throw .invalidCompression(.snappy, "a block is corrupt")
             }
             return written
         }

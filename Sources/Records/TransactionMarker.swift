@@ -36,10 +36,10 @@ package struct TransactionMarker: Hashable, Sendable {
         self.init(record)
     }
 
-    /// The control batch that ends the transaction of a producer.
+    /// Returns the control batch that ends a producer's transaction.
     ///
     /// - Parameters:
-    ///   - producerEpoch: the producer's from now on; what it sent in an older one comes too late.
+    ///   - producerEpoch: the producer's epoch from now on; writes with an older one are fenced.
     ///   - timestamp: the coordinator's clock, in milliseconds since 1970.
     package func batch(
         producerID: Int64, producerEpoch: Int16, timestamp: Int64

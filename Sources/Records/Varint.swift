@@ -17,7 +17,7 @@ enum Varint {
         return (bits + 6) / 7
     }
 
-    /// Writes `value` at `position`, and moves that past it; there must be room.
+    /// Writes `value` at `position` and advances it; the caller must ensure capacity.
     @inline(__always)
     static func write(
         _ value: Int64, to bytes: UnsafeMutableRawBufferPointer, at position: inout Int
@@ -33,14 +33,14 @@ enum Varint {
     }
 }
 
-/// Moves through bytes from outside and never past their end.
+/// A bounds-checked cursor over untrusted bytes.
 struct ByteCursor {
     /// The bytes end too early, or a varint is longer than its type allows.
     struct Overrun: Error {}
 
     private let bytes: UnsafeRawBufferPointer
     private(set) var position: Int
-    /// Nothing at or past this is read; never more than the bytes there are.
+    /// The exclusive limit for reads; at most `bytes.count`.
     private(set) var end: Int
 
     @inline(__always)

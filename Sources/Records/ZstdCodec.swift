@@ -3,13 +3,13 @@ internal import Essentials
 internal import NIOCore
 internal import Synchronization
 
-/// RFC 8878: one Zstandard frame, or several one after the other.
+/// Zstandard (RFC 8878), with one or more concatenated frames.
 ///
-/// Frames are decoded in one go into memory that grows when it is too small, not as a stream: a
-/// stream would need memory for the window, whose size the frame's author chooses.
+/// Frames are decoded in a single pass into a buffer that grows as needed. Streaming would need memory for the window,
+/// whose size the sender chooses.
 enum ZstdCodec {
     private static let level: Int32 = 3
-    /// Four bytes of input, the least that a block has, make no more than this.
+    /// The maximum output of one block, which takes at least four bytes of input.
     private static let maxBlockBytes = 128 << 10
 
     private static let encoders = ContextPool(
@@ -54,13 +54,13 @@ enum ZstdCodec {
         }
     }
 
-    /// The size that the frames claim, or a guess where one claims none.
+    /// Returns the content size that the frames declare, or an estimate if one declares none.
     ///
-    /// Frames of the formats from before the RFC, which the library may know, are refused.
+    /// Legacy (pre-RFC) frames are rejected, even if the library supports them.
     private static func firstRoom(
         for bytes: UnsafeRawBufferPointer, limit: Int
     ) throws(RecordError) -> Int {
-        // These are macros that Swift does not see: 2^64 - 1 and - 2.
+        // ZSTD_CONTENTSIZE_UNKNOWN and ZSTD_CONTENTSIZE_ERROR, macros that Swift does not import.
         let unknown = UInt64.max
         let invalid = UInt64.max - 1
         var total: UInt64? = 0
@@ -68,7 +68,7 @@ enum ZstdCodec {
         repeat {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[position...])
             guard startsFrame(rest) else {
-                throw .invalidCompression(.zstd, "a frame does not start as one")
+                throw .invalidCompression(.zstd, "a frame has an invalid magic number")
             }
             let size = ZSTD_findFrameCompressedSize(rest.baseAddress, rest.count)
             guard ZSTD_isError(size) == 0, size > 0 else {
@@ -76,14 +76,14 @@ enum ZstdCodec {
             }
             let claimed = ZSTD_getFrameContentSize(rest.baseAddress, rest.count)
             guard claimed != invalid else {
-                throw .invalidCompression(.zstd, "a frame's header is damaged")
+                throw .invalidCompression(.zstd, "a frame's header is corrupt")
             }
             if claimed == unknown {
                 total = nil
             } else {
                 guard claimed <= UInt64(limit) else { throw .decompressedTooLarge(limit: limit) }
                 guard claimed <= UInt64(size / 4 + 1) * UInt64(maxBlockBytes) else {
-                    throw .invalidCompression(.zstd, "a frame claims more than can be in it")
+                    throw .invalidCompression(.zstd, "a frame declares an impossible size")
                 }
                 total = total.map { $0 + claimed }
             }
@@ -96,7 +96,7 @@ enum ZstdCodec {
         return Int(total)
     }
 
-    /// Whether the bytes begin with the magic number of a frame, or of one to be skipped.
+    /// Returns whether the bytes start with the magic number of a regular or skippable frame.
     private static func startsFrame(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard bytes.count >= 4 else { return false }
         let magic = UInt32(littleEndian: bytes.loadUnaligned(as: UInt32.self))
@@ -108,14 +108,14 @@ enum ZstdCodec {
     }
 }
 
-/// Contexts of a C library that cost more to make than to use.
+/// A pool of C library contexts, which cost more to create than to use.
 private final class ContextPool: Sendable {
-    /// Sendable: only one owner has it at a time, the pool or whoever took it out.
+    /// Sendable, because it has one owner at a time: the pool or a borrower.
     private struct Context: @unchecked Sendable {
         var pointer: OpaquePointer?
     }
 
-    /// More than there are threads that compress at once; others are made and freed.
+    /// More than the number of threads that compress at once; extra contexts are freed after use.
     private static let capacity = 16
 
     private let free = Mutex<[Context]>([])

@@ -6,11 +6,10 @@
 
 /// Continues the CRC-32C (Castagnoli, RFC 3720 section B.4) `crc` over `length` bytes at `data`.
 ///
-/// Start with 0. The result for a whole is the same however it is cut into pieces. The
-/// processor's own instruction is used where it has one.
+/// Start with 0. The result does not depend on how the data is split. Uses the CPU's CRC instruction if available.
 uint32_t millrace_crc32c(uint32_t crc, const void *data, size_t length);
 
-/// The same, by table only: what runs where there is no such instruction.
+/// The table-driven fallback for CPUs without that instruction.
 uint32_t millrace_crc32c_table(uint32_t crc, const void *data, size_t length);
 
 /// Given the exclusive or of two CRCs, returns what it is after both are continued over the same `length` bytes,

@@ -5,12 +5,11 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Port
 
-/// One connection of HTTP/1.1 (RFC 9112): its requests are served one after another.
+/// An HTTP/1.1 connection (RFC 9112), which serves its requests in order.
 ///
-/// What a client sends ahead waits, and nothing more is read meanwhile. A request also waits while the client is behind
-/// with reading the earlier answers.
+/// Reading pauses while pipelined requests wait. A request also waits until the client has read the earlier responses.
 ///
-/// `@unchecked Sendable`: all state is touched on the channel's event loop only.
+/// `@unchecked Sendable`: all state is confined to the channel's event loop.
 final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = Never
@@ -18,9 +17,9 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     private enum Life {
         case open
-        /// The request that is under way is the last.
+        /// The current request is the last.
         case ending
-        /// The last answer is written; what still comes is dropped.
+        /// The last response is written; further input is discarded.
         case closing
         case ended
     }
@@ -28,24 +27,24 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
     let server: ServerConnection
     private(set) var context: ChannelHandlerContext?
     private var life = Life.open
-    /// What has been received and has yet to have its turn.
+    /// Received request parts that have yet to be processed.
     private var parts = CircularBuffer<HTTPServerRequestPart>()
     private var exchange: HTTP1Exchange?
     private(set) var callMark = 0
     private var isAdvancing = false
-    /// The channel wanted to read, and may not yet.
+    /// Whether a read of the channel is deferred.
     private var isReadHeldBack = false
-    /// Bytes of the present request that the server has not made room for.
+    /// The bytes of the current request that the server has not consumed.
     private var unconsumedBytes = 0
     /// The current read has completed some part of a request.
     private var hasReadPart = false
-    /// What the account counts for `parts` and for a head that is arriving.
+    /// The bytes charged for `parts` and for an incomplete request head.
     private var waitingBytes = 0
 
-    /// The most that the decoder holds of a head that is not complete.
+    /// The most that the decoder buffers of an incomplete request head.
     private static let partialHeadBytes = 128 << 10
 
-    /// How long a client may take to read an answer before a connection is closed on which it still sends.
+    /// How long a client may take to read its last response before the socket is closed.
     private static let patience = TimeAmount.seconds(1)
 
     init(_ server: ServerConnection) {
@@ -88,7 +87,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         context.fireChannelReadComplete()
     }
 
-    /// Counts what was received and is not part of a call yet.
+    /// Charges the input that does not belong to a call yet (X1).
     private func countWaiting(isHeadPartial: Bool) {
         var bytes = isHeadPartial ? Self.partialHeadBytes : 0
         for part in parts {
@@ -120,13 +119,13 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
             return context.close(promise: nil)
         }
         if let exchange {
-            // What follows a complete request does not keep its client from the answer.
+            // Garbage after a complete request does not prevent its response.
             guard exchange.isRequestComplete else { return context.close(promise: nil) }
             life = .ending
             return
         }
         guard parts.isEmpty else {
-            // An earlier request waits for its turn, and the refusal would be taken for its answer.
+            // An earlier request is still queued, and the client would take the error for its response.
             life = .ending
             return
         }
@@ -134,7 +133,8 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         let failure = Failure(
             status: isTooLong ? .resourceExhausted : .invalidArgument, code: .invalidRequest,
             isTooLong
-                ? "the request's header fields are too long" : "this is not HTTP/1.1: \(error)")
+                ? "the request's header fields are too long"
+                : "malformed HTTP/1.1 request: \(error)")
         let body = failure.json
         write(
             .head(
@@ -162,7 +162,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     // MARK: Requests
 
-    /// Hands on what has been received, as far as it has its turn.
+    /// Processes received parts until a request has to wait.
     private func advance() {
         guard !isAdvancing else { return }
         isAdvancing = true
@@ -173,7 +173,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         }
         isAdvancing = false
         if parts.isEmpty, waitingBytes > 0 { countWaiting(isHeadPartial: false) }
-        // All answers that were ready at once go out together.
+        // One flush for all responses that were ready.
         context?.flush()
         readAgain()
     }
@@ -199,7 +199,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// Ends the answer of the present request, and goes on to the next one.
+    /// Completes the current response, and continues with the next request.
     func answered(_ exchange: HTTP1Exchange) {
         guard self.exchange === exchange else { return }
         self.exchange = nil
@@ -209,7 +209,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         advance()
     }
 
-    /// Lets the channel read, if it wants to and there is room.
+    /// Resumes a deferred read, unless input is backed up.
     private func readAgain() {
         guard isReadHeldBack else { return }
         let isWaiting =
@@ -220,7 +220,7 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         context?.read()
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func write(_ part: HTTPServerResponsePart, promise: EventLoopPromise<Void>? = nil) {
         guard let context else {
@@ -230,8 +230,9 @@ final class HTTP1Connection: ChannelDuplexHandler, @unchecked Sendable {
         context.write(wrapOutboundOut(part), promise: promise)
     }
 
-    /// Closes when the client has its answer, or soon after: if this end closed first, with bytes unread, the system
-    /// would send a reset, which can overtake the answer.
+    /// Closes the connection shortly after the response is sent.
+    ///
+    /// Closing at once with unread input would send a TCP reset, which can overtake the response.
     private func closeAfterAnswer() {
         guard let context, life != .ended else { return }
         life = .closing
@@ -252,12 +253,12 @@ extension HTTP1Connection: CallCarrier {
     var calls: [ServerCall] { (exchange?.call).map { [$0] } ?? [] }
     var isBusy: Bool { exchange != nil }
 
-    /// HTTP/1.1 has no PING, so the system asks a peer that is silent whether it is still there.
+    /// Configures TCP keepalive, because HTTP/1.1 has no PING.
     func limitSilence(to limit: Duration?) {
         guard let options = context?.channel.syncOptions else { return }
         let limit = limit ?? limits.keepAliveInterval + limits.keepAliveTimeout
         let third = max(1, Int(limit.milliseconds / 3_000))
-        // Where the system can't do that, there is still the idle time of connections.
+        // If keepalive is unsupported, the listener's idle timeout still applies.
         try? options.setOption(.socketOption(.so_keepalive), value: 1)
         for (name, value) in [(TCP_KEEPIDLE, third), (TCP_KEEPINTVL, third), (TCP_KEEPCNT, 2)] {
             try? options.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: name)), value: value)
@@ -278,7 +279,7 @@ extension HTTP1Connection: CallCarrier {
                 life = .ending
             }
         case .closing:
-            // A client that never reads its last answer would keep the connection for ever.
+            // A client that never reads its last response would otherwise keep the connection forever.
             guard let channel = context?.channel else { return }
             channel.eventLoop.scheduleTask(in: Self.patience) { channel.close(promise: nil) }
         case .ended: break

@@ -4,9 +4,9 @@ package import NIOCore
 internal import NIOHTTP1
 package import Port
 
-/// Serves the methods and pages of an `RPCDoor` over HTTP/1.1: to browsers, Prometheus and a plain `curl`.
+/// Serves the methods and pages of an `RPCHandler` over HTTP/1.1, for browsers, Prometheus and `curl`.
 ///
-/// Methods are called in JSON or protobuf, since gRPC needs HTTP/2.
+/// Methods are called with JSON or protobuf, since gRPC needs HTTP/2.
 package struct HTTP1Door: Door {
     let calls: RPCDoor
 
@@ -16,11 +16,11 @@ package struct HTTP1Door: Door {
         let channel = connection.channel
         let server = calls.makeServerConnection(for: connection)
         var limits = NIOHTTPDecoderLimitConfiguration()
-        // A list that is a little too long still gets an answer that says so.
+        // A header list slightly above the limit still gets an error response.
         limits.maxHeaderListSize = 2 * server.limits.maxHeaderListBytes
         limits.maxHeaderFieldSize = limits.maxHeaderListSize
         let decoder = HTTPRequestDecoder(limitConfiguration: limits)
-        // All that one read brings is parsed at once, which for small requests takes many times its size.
+        // Each read is parsed at once, and small requests take many times their size in memory.
         connection.readSize.maxBytes = ReadSize.small
         try channel.pipeline.syncOperations.addHandlers([
             server.unsent, HTTPResponseEncoder(), ByteToMessageHandler(decoder),

@@ -3,36 +3,35 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Port
 
-/// One request of HTTP/1.1 and its answer.
+/// One HTTP/1.1 request and its response.
 ///
-/// An answer that ends in the turn in which it began goes out in one piece, with its length. A longer one is sent in
-/// chunks as it is made.
+/// A response that completes within one event loop iteration is sent with a content length. A longer one is chunked.
 final class HTTP1Exchange: CallStream {
     let id: Int32
     let headers: HTTP2Headers
     let isHeaderListTooLong: Bool
-    /// `nil` when the exchange is over.
+    /// `nil` once the exchange is complete.
     private(set) var call: ServerCall?
     var isRequestComplete: Bool
     var isLeftByPeer = false
     private(set) var isAnswered = false
     /// Whether the client may send another request on the same connection.
     private(set) var keepsConnection: Bool
-    /// Bytes that are not with the system yet.
+    /// The bytes not yet written to the socket.
     private(set) var queuedBytes = 0
 
     private let version: HTTPVersion
-    /// Whether the client knows answers without a length.
+    /// Whether the client supports chunked responses.
     private var takesChunks: Bool { version.major == 1 && version.minor >= 1 }
     private var connection: HTTP1Connection?
     private var head: HTTPResponseHead?
     private var isHeadWritten = false
-    /// What waits for the end of the turn, or of the answer.
+    /// Output that waits for the end of the event loop iteration, or of the response.
     private var pieces: [ByteBuffer] = []
     private var owners: [MemoryBudget.Share] = []
     private var isFlushPlanned = false
 
-    /// An answer that has grown to so many bytes is sent at once.
+    /// The buffered size at which a response is flushed at once.
     private static let maxWaitingBytes = 64 << 10
 
     init(id: Int32, _ request: HTTPRequestHead, on connection: HTTP1Connection) {
@@ -56,7 +55,7 @@ final class HTTP1Exchange: CallStream {
 
     func attach(_ call: ServerCall) { self.call = call }
 
-    /// The stream's own window: HTTP/1.1 has that of the connection only.
+    /// Does nothing: HTTP/1.1 has no per-stream flow control.
     func consume(_ count: Int) {}
 
     func sendHeaders(_ list: HTTP2Headers, endStream: Bool) {
@@ -111,7 +110,7 @@ final class HTTP1Exchange: CallStream {
         connection?.answered(self)
     }
 
-    /// Ends the connection: a single request can't be taken back.
+    /// Closes the connection, because HTTP/1.1 cannot reset a single request.
     func reset(_ code: HTTP2ErrorCode) { connection?.context?.close(promise: nil) }
 
     func refuse(_ call: ServerCall) {
@@ -119,7 +118,7 @@ final class HTTP1Exchange: CallStream {
         call.fail(.memoryExhausted)
     }
 
-    /// The connection is done with the exchange; returns its call.
+    /// Detaches the exchange from its connection, and returns its call.
     func release() -> ServerCall? {
         defer {
             call?.releaseHead()
@@ -129,14 +128,14 @@ final class HTTP1Exchange: CallStream {
         return call
     }
 
-    /// Hands all that waits to the channel, which has yet to be flushed.
+    /// Writes the buffered output to the channel, without flushing.
     private func write() {
         guard let connection, var head else { return }
         if !isHeadWritten {
             isHeadWritten = true
             let hasLength = head.headers.contains(name: "content-length")
-            // An older client takes the end of the connection for that of the answer. One that still sends its
-            // request would have to send all of it before its next.
+            // Without chunking, closing the connection delimits the response. And a client that is still sending its
+            // request would have to finish that before the next one.
             keepsConnection =
                 keepsConnection && connection.staysOpen && isRequestComplete
                 && (hasLength || takesChunks)
@@ -151,7 +150,7 @@ final class HTTP1Exchange: CallStream {
         let count = pieces.reduce(0) { $0 + $1.readableBytes }
         for piece in pieces.dropLast() { connection.write(.body(.byteBuffer(piece))) }
         let isSent = loop.makePromise(of: Void.self)
-        // The reference is weak, because the request's header fields no longer count once it is answered.
+        // Weak, because the request's header fields are no longer charged once the response is complete.
         isSent.futureResult.assumeIsolated().whenComplete { [weak self] _ in
             self?.queuedBytes -= count
         }
