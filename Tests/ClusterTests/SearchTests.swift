@@ -46,7 +46,7 @@ extension ClusterTests {
                 #expect(none.exitCode == 1 && none.output == "" && none.errors.contains("0 hits"))
                 #expect(
                     try await cluster.failure("search", "t", "--json", "a[").contains(
-                        "no JSON path"))
+                        "not a JSON path"))
             }
         }
 

@@ -153,14 +153,14 @@ import Testing
 
     @Test func bothEndsLearnThatTheServerIsNotTrusted() throws {
         let results = try handshake(try client(trusting: address), host: "localhost", with: name)
-        #expect(results.client.contains("not signed by an authority that is trusted"))
+        #expect(results.client.contains("not signed by a trusted CA"))
         #expect(results.server.contains("does not trust the CA"), "\(results)")
     }
 
     @Test func aClientWhoseCertificateIsRefusedLogsTheReason() throws {
         let client = try client(trusting: name, certificate: address)
         let results = try handshake(client, host: "localhost", with: name, requiring: name)
-        #expect(results.server.contains("not signed by an authority that is trusted"))
+        #expect(results.server.contains("not signed by a trusted CA"))
         let logged = lines.all.withLock { $0 }
         #expect(logged.count == 1 && logged[0].contains("does not trust the CA"), "\(logged)")
     }

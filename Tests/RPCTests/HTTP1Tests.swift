@@ -97,7 +97,7 @@ struct HTTP1Tests {
                 "GET /page HTTP/1.1\r\nlong: \(String(repeating: "x", count: 99_000))\r\n\r\n",
                 "431", "too long"
             ),
-            ("GET /page HTTP/1.1\r\nno colon\r\n\r\n", "400", "not HTTP"),
+            ("GET /page HTTP/1.1\r\nno colon\r\n\r\n", "400", "malformed HTTP"),
             (
                 "POST /test/Echo HTTP/1.1\r\nContent-Type: application/grpc\r\n\(last)\r\n", "415",
                 "HTTP/2"

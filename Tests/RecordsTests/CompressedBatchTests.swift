@@ -98,7 +98,7 @@ private func refusal(_ rules: AppendRules, of buffer: ByteBuffer) -> RecordError
     #expect(validationError(spoiled(at: 0, first)) == nil)
     #expect(
         validationError(spoiled(at: 4, 2))
-            == .invalidRecord(index: 0, "its offset delta is not its place in the batch"))
+            == .invalidRecord(index: 0, "its offset delta does not match its index"))
     #expect(validationError(spoiled(at: 1, 0x7f))?.code == .invalidRecord)
     #expect(
         validationError(spoiled(at: 0, first, appending: [0]))

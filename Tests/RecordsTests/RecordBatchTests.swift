@@ -164,7 +164,7 @@ private func sample(records: Int = 3) -> ByteBuffer {
     #expect(batch.getInteger(at: second + 4, as: UInt8.self) == 2)
     #expect(
         validationError(patched(batch, UInt8(4), at: second + 4))
-            == .invalidRecord(index: 1, "its offset delta is not its place in the batch"))
+            == .invalidRecord(index: 1, "its offset delta does not match its index"))
     // Bytes after the last record.
     var longer = batch
     longer.writeInteger(UInt8(0))
