@@ -1,16 +1,15 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Decoders of what comes from the network or the disk, under libFuzzer and AddressSanitizer.
+/// Fuzzes the decoders of network and disk input, under libFuzzer and AddressSanitizer.
 ///
-/// A package of its own, so that nobody who builds Millrace pays for it: see `run`. `Sources` is that
-/// of Millrace.
+/// This is a separate package, so that it does not slow Millrace's build; see `run`. `Sources` is Millrace's.
 let settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
-    // Some decoders are their module's own.
+    // Some decoders are internal to their module.
     .unsafeFlags(["-sanitize=fuzzer", "-enable-testing"]),
 ]
 
@@ -53,7 +52,7 @@ let package = Package(
             exclude: ["README.md"], swiftSettings: settings),
         .target(name: "KafkaWire", dependencies: ["Essentials", nioCore], swiftSettings: settings),
         .target(name: "Raft", dependencies: ["Essentials"], swiftSettings: settings),
-        // Only what reads and writes snapshots, so that little has to be built.
+        // Only the snapshot reader and writer, to keep the build small.
         .target(
             name: "Quorum", dependencies: ["Essentials", "Records", "Storage", "Raft", nioCore],
             sources: [
@@ -61,7 +60,7 @@ let package = Package(
                 "QuorumError.swift", "Files/SnapshotFile.swift", "Files/SnapshotReader.swift",
                 "Files/SnapshotWriter.swift",
             ], swiftSettings: settings),
-        // Only what the records of groups are made of.
+        // Only the types of the group records.
         .target(
             name: "Protocol", dependencies: [protobuf],
             sources: ["millrace_internal_v1_groups.pb.swift"], swiftSettings: settings),
@@ -72,7 +71,7 @@ let package = Package(
             name: "Groups",
             dependencies: ["Coordination", "Essentials", "Protocol", protobuf, hashTrees, heap],
             swiftSettings: settings),
-        // Only what reads tokens and their keys.
+        // Only the token and key parsers.
         .target(
             name: "Identity", dependencies: ["Essentials", "CCrypto", protobuf],
             sources: ["Cryptography.swift", "SigningKeys.swift", "TokenRules.swift"],

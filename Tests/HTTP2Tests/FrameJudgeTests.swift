@@ -61,7 +61,7 @@ import Testing
     @Test func aBusyClientIsNeverRefused() {
         var judge = makeJudge()
         for number in 0..<100_000 as Range<Int32> {
-            // A request whose end comes apart from its body, two frames of answer, two of window.
+            // A request with a separate END_STREAM frame, two response frames, and two window updates.
             let id = number * 2 + 1
             let frames = [
                 frame(Kind.headers, stream: id, length: 40),
@@ -85,14 +85,14 @@ import Testing
         }
         #expect(judge.judge(frame(Kind.headers, stream: 5), now: { .zero }) == .handleIfOpen)
         guard case .refuse(.protocolError, _) = judge.judgeClosed(5) else {
-            Issue.record("stream 5 was left out and is taken now")
+            Issue.record("the skipped stream 5 was accepted")
             return
         }
         guard case .refuse(.streamClosed, _) = judge.judgeClosed(3) else {
-            Issue.record("stream 3 is over")
+            Issue.record("a frame for the closed stream 3 was accepted")
             return
         }
-        // Unless this end has reset the stream: then frames may still be on their way.
+        // After a reset by the server, frames may still be in flight.
         judge.sentReset(of: 3)
         #expect(judge.judgeClosed(3) == .handle)
         for id in 0..<1_000 as Range<Int32> { judge.sentReset(of: 11 + 2 * id) }

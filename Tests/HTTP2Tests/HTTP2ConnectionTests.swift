@@ -134,7 +134,7 @@ import Testing
         first.finish()
         try pair.exchange()
         pair.server.shutDownGracefully()
-        // Sent before the client has heard of it: still served.
+        // Sent before the client has received the GOAWAY, so it is still served.
         let (second, late) = try #require(pair.open())
         second.finish()
         try pair.exchange()
@@ -187,7 +187,7 @@ import Testing
         let pair = try Pair(client: settings)
         let (_, recorder) = try #require(pair.open())
         try pair.exchange()
-        // A live peer answers each PING.
+        // A live peer acknowledges each PING.
         for _ in 0..<100 {
             pair.loop.advanceTime(by: .seconds(1))
             try pair.exchange()
@@ -216,7 +216,7 @@ import Testing
         pair.loop.advanceTime(by: .seconds(1))
         client.confirmContact(within: .seconds(2))
         #expect(client.silentSince == pair.loop.now)
-        // Whatever comes shows that the peer is there, though its answer to the PING waits behind that.
+        // Any input proves that the peer is alive, even if its PING acknowledgement is queued behind it.
         pair.loop.advanceTime(by: .seconds(1))
         try pair.clientChannel.writeInbound(ByteBuffer(bytes: [0, 0]))
         #expect(client.silentSince == pair.loop.now)
@@ -251,7 +251,7 @@ import Testing
         let pair = try Pair()
         pair.server.silenceLimit = .seconds(3)
         pair.loop.advanceTime(by: .seconds(3))
-        // The answer to the PING was there in time, but nobody read it.
+        // The PING acknowledgement arrived in time, but has not been read.
         try pair.exchange()
         pair.loop.advanceTime(by: .milliseconds(900))
         #expect(pair.serverOwner.ends.isEmpty)
@@ -303,7 +303,7 @@ import Testing
             ByteBuffer(bytes: [0, 0, 1, 0, 0, 0, 0, 0, 0, 7]))
         pair.loop.run()
         guard case .protocolViolation? = pair.serverOwner.ends.first else {
-            Issue.record("the connection goes on: \(pair.serverOwner.ends)")
+            Issue.record("the connection is still open: \(pair.serverOwner.ends)")
             return
         }
         #expect(pair.serverOwner.opened.first?.recorder.ends == [.connectionLost])

@@ -5,9 +5,9 @@ import Testing
 
 @testable import HTTP2
 
-/// Feeds a server what a client sent, damaged at random: it must not crash, and must report every end once.
+/// Feeds a server randomly corrupted client input: it must not crash, and must report every close once.
 @Suite struct MutationTests {
-    /// What a client with several requests sends, piece by piece.
+    /// Returns the bytes that a client sends for several requests.
     private func conversation(_ generator: inout SeededGenerator) throws -> [UInt8] {
         let loop = EmbeddedEventLoop()
         let client = HTTP2Connection(

@@ -3,7 +3,7 @@ import NIOEmbedded
 
 @testable import HTTP2
 
-/// Both ends of one connection, joined in memory; time passes only when a test says so.
+/// Both ends of an in-memory connection, with a clock that the test advances.
 final class Pair {
     let loop = EmbeddedEventLoop()
     let client: HTTP2Connection
@@ -34,11 +34,11 @@ final class Pair {
         loop.run()
     }
 
-    /// Carries bytes both ways until neither end has more to say.
+    /// Transfers bytes both ways until neither end has output.
     func exchange() throws {
         var hasMoved = true
         while hasMoved {
-            // Long input is handled in several turns, a moment apart.
+            // Long input is handled over several event loop iterations.
             loop.advanceTime(by: .milliseconds(1))
             hasMoved = try move(from: clientChannel, to: serverChannel)
             hasMoved = try move(from: serverChannel, to: clientChannel) || hasMoved

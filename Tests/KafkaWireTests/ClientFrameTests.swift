@@ -43,7 +43,7 @@ import Testing
             let partition = try #require(request.topics.first?.partitions.first)
             #expect(request.topics.first?.name == "numbers")
             #expect(partition.partition == 0)
-            // The second version of record batches, which says so in this byte.
+            // The magic byte of record batch v2.
             #expect(
                 partition.records?.getInteger(at: 16 + (partition.records?.readerIndex ?? 0)) == 2
                     as Int8)

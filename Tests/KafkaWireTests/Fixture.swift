@@ -46,7 +46,7 @@ extension KafkaAPI {
 }
 
 extension [ByteBuffer] {
-    /// The pieces as one.
+    /// Concatenates the buffers.
     var joined: ByteBuffer {
         reduce(into: ByteBuffer()) { whole, piece in whole.writeImmutableBuffer(piece) }
     }

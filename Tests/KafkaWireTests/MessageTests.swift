@@ -47,7 +47,7 @@ import Testing
                     let byte = [0, 1, 0x7f, 0x80, 0xff].randomElement(using: &generator) ?? 0
                     bytes.setInteger(UInt8(byte), at: index)
                 }
-                // Whatever is accepted is written and read again without a change.
+                // Accepted input must round-trip.
                 guard let once = try? fixture.api.again(fixture, bytes) else { continue }
                 let twice = try? fixture.api.again(fixture, once)
                 #expect(twice == once)

@@ -141,7 +141,7 @@ import Testing
     @Test func aTextThatIsTooLongForAnOldVersionIsCut() throws {
         let long = String(repeating: "é", count: 20_000)
         let response = Kafka.CreateTopics.Response(topics: [.init(name: "t", errorMessage: long)])
-        // The last letter is cut into half, and read as a sign for what is no letter.
+        // The last character is split, and is decoded as U+FFFD.
         for (version, letters) in [(4, 16_384), (5, 20_000)] as [(Int16, Int)] {
             let frame = Kafka.CreateTopics.frame(response, version: version, correlationID: 1)
                 .joined

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Port
 
-/// What becomes of a connection by its first bytes.
+/// Protocol detection from a connection's first bytes.
 @Suite struct FirstBytesTests {
     private func connect(
         _ loop: EmbeddedEventLoop, doors: [any Door] = [ToyDoor()]
@@ -60,7 +60,7 @@ import Testing
             try channel.writeInbound(ByteBuffer(bytes: [byte]))
         }
         #expect(try channel.readAllOutbound() == "TOY!hello")
-        // The time to say what one speaks is no limit any more.
+        // The detection timeout no longer applies.
         loop.advanceTime(by: .seconds(12))
         #expect(channel.isActive)
     }

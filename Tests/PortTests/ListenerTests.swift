@@ -6,7 +6,7 @@ import Testing
 
 @testable import Port
 
-/// Limits and ends, which a port decides for every protocol.
+/// Connection limits and shutdown, which a listener implements for every protocol.
 @Suite struct ListenerTests {
     private func run(
         _ limits: PortLimits = PortLimits(),
@@ -86,7 +86,7 @@ import Testing
                 #expect(await client.receives("TOY!"))
                 idle.append(client)
             }
-            // This one is refused, and has the idle ones closed.
+            // This connection is rejected, which closes the idle ones.
             await (try await connect(listener, group)).ended()
             for client in idle { await client.ended() }
             #expect(!busy.hasEnded)
@@ -94,7 +94,7 @@ import Testing
     }
 }
 
-/// Collects what a port answers.
+/// Collects the server's output.
 private final class Client: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
 

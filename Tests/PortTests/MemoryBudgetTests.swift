@@ -6,7 +6,7 @@ import Testing
 
 @testable import Port
 
-/// Who gets memory, who waits, and whose connection is closed (X1, X2).
+/// Admission, queueing and eviction (X1, X2).
 @Suite struct MemoryBudgetTests {
     private final class World: Sendable {
         let time = Mutex(MonotonicTime.zero)

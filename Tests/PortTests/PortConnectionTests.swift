@@ -5,11 +5,11 @@ import Testing
 
 @testable import Port
 
-/// How a port ends connections whose protocol it does not know.
+/// Idle timeouts and graceful shutdown, independent of the protocol.
 @Suite struct PortConnectionTests {
     private let loop = EmbeddedEventLoop()
 
-    /// A connection that a door serves, with a limit of 80 seconds without a request.
+    /// Returns a served connection with an idle timeout of 80 seconds.
     private func connect() throws -> (EmbeddedChannel, PortConnection) {
         var limits = PortLimits()
         limits.maxIdleTime = .seconds(80)
@@ -37,7 +37,7 @@ import Testing
             loop.advanceTime(by: .seconds(75))
             try channel.writeInbound(ByteBuffer(string: "()"))
         }
-        // One that is under way keeps the connection however long it takes.
+        // A request in flight keeps the connection open however long it takes.
         try channel.writeInbound(ByteBuffer(string: "("))
         loop.advanceTime(by: .seconds(500))
         #expect(channel.isActive)

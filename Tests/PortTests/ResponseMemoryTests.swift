@@ -4,7 +4,7 @@ import Testing
 
 @testable import Port
 
-/// The memory that answers may take up, and who gets it.
+/// Reservations of response memory.
 @Suite struct ResponseMemoryTests {
     private final class Connection {}
 
@@ -85,7 +85,7 @@ import Testing
         #expect(waiters.allSatisfy { $0 != nil })
         #expect(grants.names == ["a"])
         grants.release("a")
-        // The second gets what there is, which is less than it asked for.
+        // The second gets the free memory, which is less than it requested.
         #expect(grants.names == ["b", "c"])
         #expect(grants.bytes == [600_000, (1 << 20) - 600_000])
         grants.release("b")
@@ -102,7 +102,7 @@ import Testing
         #expect(take(100, "more", for: one, of: memory, grants) != nil)
         #expect(take(1 << 20, "a", for: other, of: memory, grants) == nil)
         #expect(grants.bytes == [1 << 20, MemoryBudget.leastReadBytes])
-        // And again each time it has taken its answer.
+        // And again each time it has read its response.
         for round in 0..<5 {
             #expect(take(1 << 20, "b\(round)", for: other, of: memory, grants) != nil)
             grants.release(round == 0 ? "a" : "b\(round - 1)")
@@ -175,7 +175,7 @@ import Testing
                     wanted.remove(name)
                 }
             }
-            // Each may be over by what it always gets.
+            // Each connection may exceed the limit by its minimum grant.
             #expect(
                 memory.usage(of: .responses).bytes <= 300_000 + 4 * MemoryBudget.likelyBatchBytes,
                 "seed \(seed)")

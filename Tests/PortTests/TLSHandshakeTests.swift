@@ -125,9 +125,10 @@ import Testing
         #expect(lines.all.withLock { $0 }.isEmpty)
         #expect(
             try handshake(byAddress, host: "localhost", with: address).client.contains(
-                "another name"))
+                "is not valid for"))
         #expect(
-            try handshake(byName, host: "127.0.0.1", with: name).client.contains("another name"))
+            try handshake(byName, host: "127.0.0.1", with: name).client.contains("is not valid for")
+        )
         #expect(lines.all.withLock { $0 }.count == 2)
     }
 

@@ -3,10 +3,10 @@ import NIOCore
 
 @testable import Port
 
-/// A protocol that exists in tests only: its clients begin with a few letters, and get back all that they send.
+/// A test protocol with a short preface, which echoes all input.
 struct ToyDoor: Door {
     var preface = "TOY!"
-    /// What every connection is sent first.
+    /// The greeting sent on every connection.
     var echoes = ""
 
     func recognizes(_ start: ByteBufferView) -> Recognition {
@@ -60,7 +60,7 @@ final class Echo: ChannelInboundHandler, ServedConnection {
     }
 }
 
-/// Stands for TLS: its clients say who they are and then speak another protocol, with every byte disguised.
+/// A stand-in for TLS: clients identify themselves, then use another protocol with every byte obfuscated.
 struct WrappingDoor: Door {
     static let mask: UInt8 = 0x55
 

@@ -149,7 +149,7 @@ import Testing
             let small = ByteBuffer(string: "small")
             #expect(await fixture.unary("/test/Echo", [small]) == .success(small))
         }
-        // And an answer that is too large for the client.
+        // And a response that is too large for the client.
         try await Fixture.run(.echo, clientLimits: limits) { fixture in
             let result = await fixture.unary("/test/Echo", [ByteBuffer(bytes: big)])
             guard case .failure(let error) = result else {

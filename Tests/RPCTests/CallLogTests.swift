@@ -5,7 +5,7 @@ import Testing
 
 @testable import RPC
 
-@Suite("What is logged of calls")
+@Suite("Logging of slow and failed calls")
 struct CallLogTests {
     /// Keeps the lines for the test.
     private final class Lines: Sendable {

@@ -58,7 +58,7 @@ struct Fixture: Sendable {
 }
 
 extension Router {
-    /// A router with `/test/Echo`, which answers with the request.
+    /// A router with `/test/Echo`, which responds with the request.
     static var echo: Router {
         var router = Router()
         router.register("/test/Echo") { call in call.respond([call.request]) }

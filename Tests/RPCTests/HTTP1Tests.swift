@@ -23,7 +23,7 @@ struct HTTP1Tests {
         return router
     }
 
-    /// Everything that comes back until the server closes.
+    /// Returns all output until the server closes the connection.
     private func send(
         _ requests: String, limits: RPCLimits = RPCLimits()
     ) async throws -> String {
@@ -41,7 +41,7 @@ struct HTTP1Tests {
 
     private let last = "Connection: close\r\n"
 
-    @Test("A connection carries calls and pages one after another, also when all are sent at once")
+    @Test("A connection serves calls and pages in order, also when they are pipelined")
     func pipelining() async throws {
         let count = 2_000
         let calls = (0..<count).map { post("/test/Echo", "\($0)") }.joined()

@@ -5,7 +5,7 @@ import Testing
 @testable import Port
 @testable import RPC
 
-/// Clients of HTTP/1.1 that ask and do not read.
+/// HTTP/1.1 clients that do not read their responses.
 @Suite struct HTTP1UnreadAnswersTests {
     private let request = "GET /page HTTP/1.1\r\nHost: x\r\n"
 
@@ -25,7 +25,7 @@ import Testing
             channel, listener: "PLAINTEXT", reception: Reception(doors: [door]),
             limits: PortLimits(), logger: Fixture.logger)
         guard case .served(let served) = try door.admit(connection) else {
-            Issue.record("the door does not serve the connection")
+            Issue.record("the handler does not serve the connection")
             return
         }
         try body(channel, served)
@@ -57,7 +57,7 @@ import Testing
     }
 }
 
-/// Lets no write end before the connection does.
+/// Completes no write until the connection closes.
 private final class FullSocket: ChannelOutboundHandler {
     typealias OutboundIn = NIOAny
 

@@ -4,7 +4,7 @@ import Testing
 
 @testable import RPC
 
-@Suite("Frames that a client has no use for")
+@Suite("Abusive HTTP/2 frames")
 struct HostileFramesTests {
     private static let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
     /// POST http / with authority "x".
@@ -24,7 +24,7 @@ struct HostileFramesTests {
         Array(repeatElement(frame, count: 30_000).joined())
     }
 
-    /// The error code of the GOAWAY that ends `answer`.
+    /// The error code of the GOAWAY that ends `response`.
     private func goAway(_ answer: ByteBuffer) -> UInt32? {
         var rest = answer
         var code: UInt32?
@@ -106,7 +106,7 @@ struct HostileFramesTests {
                     .get()
                 peers.append(peer)
             }
-            // Refused at first; then there is room.
+            // Rejected at first, then accepted once the idle connections are closed.
             while await fixture.unary("/test/Echo", []) != .success(ByteBuffer()) {}
             for peer in peers { await peer.ended.value }
         }

@@ -51,7 +51,7 @@ import Testing
     @Test func errorsSayWhereTheyAre() {
         do {
             _ = try stored("{\"a\": 1,\n \"b\" 2}")
-            Issue.record("read what is no JSON")
+            Issue.record("invalid JSON was accepted")
         } catch {
             #expect("\(error)".contains("line 2, column 6"))
         }

@@ -54,7 +54,7 @@ import Testing
             await cancelled.value
             let error = try failure(await ended.value)
             #expect(error.status == .cancelled)
-            // Other calls on the connection go on.
+            // Other calls on the connection are unaffected.
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
         }
     }
@@ -83,7 +83,7 @@ import Testing
             async let running = fixture.unary("/test/Wait", [])
             let call = await started.value
             async let stopped: Void = fixture.server.stop(grace: .seconds(60))
-            // Wait until the client has heard that the server is stopping: new calls then find no listener.
+            // Wait until the client has received the GOAWAY; new calls then find no listener.
             var refused: Failure?
             while refused == nil {
                 switch await fixture.unary("/test/Echo", []) {
@@ -252,7 +252,7 @@ import Testing
         memory.requests = 1 << 20
         limits.connectionWindow = 200_000
         limits.streamWindow = 100_000
-        // Answers late, so that complete requests are held too.
+        // Responds late, so that complete requests are held too.
         var router = Router()
         router.register("/test/Late") { call in
             let bound = NIOLoopBound(call, eventLoop: call.eventLoop)

@@ -118,7 +118,7 @@ import Testing
             for _ in 0..<4 { _ = try await send(Self.headerFlood(flags: 4), to: fixture) }
             try await wait(for: .unauthenticated) { $0.evictions >= 4 }
             #expect(memory.usage(of: .requests).bytes == 0)
-            // Idle connections fill the allowance, and make room for a new client once they are stalled.
+            // Idle connections fill the pool, and are evicted for a new client once they are stalled.
             for _ in 0..<70 { _ = try await send(Self.start, to: fixture) }
             try await wait(for: .unauthenticated) { $0.refusals + $0.evictions > 4 }
             try await Task.sleep(for: MemoryBudget.stallTime)
@@ -217,7 +217,7 @@ import Testing
             let answered = Event<Result<ByteBuffer, Failure>>()
             node.unary("/test/Node", [], timeout: .seconds(60)) { answered.happen($0) }
             #expect(await answered.value == .success(ByteBuffer()))
-            // The node's connection leaves the only place to a client.
+            // The node's connection does not count, so the only slot remains for a client.
             #expect(await fixture.unary("/test/Echo", []) == .success(ByteBuffer()))
             #expect(await status("/test/Echo") == nil)
             // A stalled test process may miss the probation.

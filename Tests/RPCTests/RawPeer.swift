@@ -43,9 +43,9 @@ final class RawPeer: ChannelInboundHandler, Sendable {
     }
 }
 
-/// One HTTP/2 request with any header fields and any body, and its answer.
+/// One HTTP/2 request with arbitrary header fields and body, and its response.
 final class RawRequest: HTTP2StreamDelegate, HTTP2ConnectionDelegate, @unchecked Sendable {
-    // All state is touched on the event loop only, until `answer` is given.
+    // All state is confined to the event loop until `response` is complete.
     struct Answer: Sendable {
         var headers = HTTP2Headers()
         var trailers: HTTP2Headers?

@@ -7,10 +7,9 @@ import Testing
 
 @testable import RPC
 
-/// Packets that vanish without a word.
+/// A network that silently drops packets.
 @Suite struct SilentNetworkTests {
-    /// Passes bytes on between a client and a server, until it is told to lose those of all
-    /// connections that there are.
+    /// A TCP proxy that can be made to drop all traffic of its existing connections.
     private final class Network: Sendable {
         private struct State {
             var generation = 0

@@ -120,8 +120,7 @@ import Testing
         }
     }
 
-    /// Sends as long as the stream is writable, a thousand messages in all, and says when it must
-    /// wait.
+    /// Sends `count` messages while the stream is writable, and reports when it has to wait.
     private func tap(_ stopped: Event<Int>, message: ByteBuffer, count: Int = 1000) -> Router {
         var router = Router.echo
         router.register("/test/Tap", streaming: true) { call in

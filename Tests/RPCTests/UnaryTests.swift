@@ -138,7 +138,7 @@ import Testing
             for encoding in [PayloadEncoding.protobuf, .json] {
                 let result = await fixture.unary("/test/None", [], encoding: encoding)
                 guard case .failure(let error) = result else {
-                    Issue.record("answered")
+                    Issue.record("the call succeeded")
                     continue
                 }
                 #expect(error.status == .unimplemented)

@@ -67,7 +67,7 @@ private func refusal(_ rules: AppendRules, of buffer: ByteBuffer) -> RecordError
         builder.append(key: nil, value: [1, 2, 3], timestamp: 1)
         let batch = builder.finish(compression: codec)
         #expect(try RecordBatchHeader(batch, at: 0).compression == Compression.none)
-        // The builder is as good as new, whichever way it went.
+        // The builder is reset, whether or not it compressed.
         #expect(builder.isEmpty)
         builder.append(key: nil, value: [UInt8](repeating: 7, count: 1_000), timestamp: 2)
         let next = builder.finish(baseOffset: 9, compression: codec)

@@ -43,7 +43,7 @@ private func sample(_ count: Int, seed: UInt64) -> ByteBuffer {
         let bytes = sample(count, seed: UInt64(count))
         #expect(try decompressed(compressed(bytes, codec), codec) == bytes, "\(count) bytes")
     }
-    // Random bytes don't become smaller, and are not lost for that.
+    // Incompressible bytes round-trip too.
     var generator = SeededGenerator(seed: 3)
     let noise = ByteBuffer(
         bytes: (0..<100_000).map { _ in UInt8.random(in: 0...255, using: &generator) })
@@ -63,7 +63,7 @@ private func sample(_ count: Int, seed: UInt64) -> ByteBuffer {
     let bomb = compressed(zeros, codec)
     #expect(bomb.readableBytes < 4 << 20)
     #expect(error(bomb, codec, limit: 1 << 20) == .decompressedTooLarge(limit: 1 << 20))
-    // Many small streams one after the other are a bomb as well.
+    // Many small concatenated streams are a bomb as well.
     let part = compressed(ByteBuffer(repeating: 0, count: 100_000), codec)
     var joined = ByteBuffer()
     for _ in 0..<20 { joined.writeImmutableBuffer(part) }
@@ -80,7 +80,7 @@ private func sample(_ count: Int, seed: UInt64) -> ByteBuffer {
     let whole = compressed(sample(3_000, seed: 4), codec)
     for count in 0..<whole.readableBytes {
         let cut = whole.getSlice(at: 0, length: count) ?? whole
-        // Snappy's header alone is a stream of nothing.
+        // Snappy's header alone is an empty stream.
         if codec == .snappy, count == 16 { continue }
         #expect(error(cut, codec)?.code == .invalidRecord, "\(count) bytes")
     }
@@ -144,13 +144,13 @@ func damagedStreamsAreRefusedOrReadButNeverCrash(codec: Compression, seed: UInt6
     )
     #expect(error(frame(blocks: 8), .zstd) == nil)
     #expect(error(frame(blocks: 9), .zstd) == .decompressedTooLarge(limit: 1 << 20))
-    // The format of version 0.7, which is none of the RFC's, alone and after a frame.
+    // The legacy format 0.7, which is not in the RFC, alone and after a frame.
     let old = ByteBuffer(bytes: [0x27, 0xb5, 0x2f, 0xfd, 0x00, 0x88, 0, 0, 0])
     #expect(error(old, .zstd)?.code == .invalidRecord)
     var late = frame(blocks: 1)
     late.writeImmutableBuffer(old)
     #expect(error(late, .zstd)?.code == .invalidRecord)
-    // A frame to be skipped.
+    // A skippable frame.
     var skipped = ByteBuffer(bytes: [0x50, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 9, 9])
     skipped.writeImmutableBuffer(frame(blocks: 1))
     #expect(try decompressed(skipped, .zstd).readableBytes == 131_072)

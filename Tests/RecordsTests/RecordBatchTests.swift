@@ -170,7 +170,7 @@ private func sample(records: Int = 3) -> ByteBuffer {
     longer.writeInteger(UInt8(0))
     longer = patched(longer, Int32(longer.readableBytes - 12), at: 8)
     #expect(validationError(longer)?.code == .invalidRecord)
-    // A second batch that is cut off.
+    // A truncated second batch.
     var cut = batch
     cut.writeBytes(batch.readableBytesView.prefix(70))
     #expect(validationError(cut)?.code == .corruptMessage)

@@ -33,7 +33,7 @@ import Testing
         return builder.finish(baseOffset: offset, compression: codec)
     }
 
-    /// The offsets that are found, with the sifting that a broker does first.
+    /// Returns the matching offsets, after the prefilter that a broker applies.
     private func find(
         in batch: ByteBuffer, _ set: (inout RecordFilter) throws -> Void
     ) throws -> [Int64] {

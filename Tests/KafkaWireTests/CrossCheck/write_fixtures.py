@@ -22,7 +22,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 FIXTURES = HERE.parent / "Fixtures"
 SCHEMA = HERE.parents[2] / "Protocols/kafka/messages.txt"
 
-# Tagged fields that only brokers send each other, or nobody any more.
+# Tagged fields that only brokers send each other, or that are obsolete.
 UNUSED = {"cluster_id", "replica_state", "replica_directory_id", "snapshot_id", "zk_migration_ready"}
 
 
@@ -114,7 +114,7 @@ def write_messages():
 
 
 class Broker:
-    """Answers a client just enough for it to produce and to fetch, and keeps what it sends."""
+    """A minimal broker that lets a client produce and fetch, and records its requests."""
 
     versions = {0: (0, 11), 1: (4, 17), 2: (1, 10), 3: (0, 13), 18: (0, 4), 22: (0, 5)}
 
@@ -245,7 +245,7 @@ if __name__ == "__main__":
     FIXTURES.mkdir(exist_ok=True)
     write_messages()
     write_clients()
-    # Clients that still wait for their answers end with the process.
+    # Clients that still wait for their responses end with the process.
     import os
 
     os._exit(0)

@@ -14,8 +14,8 @@ enum FuzzBatches {
     }
 }
 
-/// Decodes the input as record batches, as it is, and again with what keeps most inputs from being
-/// looked at closely made right: magic, length and checksum.
+/// Decodes the input as record batches, unchanged and again with valid magic, length and checksum to reach deeper
+/// checks.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let input = ByteBuffer(bytes: UnsafeRawBufferPointer(start: data, count: count))
@@ -38,13 +38,13 @@ private func check(_ batches: ByteBuffer) {
     _ = try? records(batches, checksCRC: false)
     var rules = AppendRules(maxBatchBytes: limit, maxDecompressedBytes: limit)
     guard let kept = try? rules.apply(to: batches) else { return }
-    // Only a wrong largest timestamp is put right.
+    // Only a wrong maximum timestamp is corrected.
     invariant(kept.batches.readableBytes == batches.readableBytes, "a batch has another size")
     invariant((try? records(kept.batches, checksCRC: true)) == read, "records were changed")
     guard let read else { invariant(false, "a valid batch can't be read"); return }
     let count = kept.headers.reduce(0) { $0 + Int($1.recordCount) }
     invariant(read.count == count, "\(read.count) records of \(count)")
-    // Stored in another codec it says the same.
+    // Recompression preserves the records.
     for codec in Compression.allCases {
         rules.compression = codec
         guard let stored = try? rules.apply(to: batches).batches else { continue }

@@ -29,6 +29,6 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let back = compressed.withUnsafeReadableBytes {
         try? codec.decompress($0, limit: bytes.count)
     }
-    invariant(back == ByteBuffer(bytes: bytes), "\(codec) does not give back what it was given")
+    invariant(back == ByteBuffer(bytes: bytes), "\(codec) does not round-trip")
     return 0
 }

@@ -13,10 +13,9 @@ enum FuzzFiles {
     }
 }
 
-/// Decodes the input as one of the files that stand beside a log's segments; its first byte says which.
+/// Decodes the input as one of a log's auxiliary files, selected by its first byte.
 ///
-/// Each is tried as it is, and again with its checksum made right. What is accepted has to be the same
-/// once written and read again.
+/// Each is tried unchanged and with a corrected checksum. Accepted input must round-trip.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let input = [UInt8](UnsafeRawBufferPointer(start: data, count: count))
@@ -35,7 +34,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// What is decoded and encoded again stays as it is from then on.
+/// Checks that re-encoding is stable after the first round trip.
 private func check(_ bytes: [UInt8], _ again: ([UInt8]) -> [UInt8]?) {
     guard let once = again(bytes) else { return }
     let twice = again(once)
@@ -69,7 +68,7 @@ private func checkIndex(_ bytes: [UInt8]) {
             let index = SegmentIndex(
                 offsets: offsets, times: times, baseOffset: base, segmentSize: size)
         else { return }
-        // Whoever uses it must be able to.
+        // An accepted index must be usable.
         for entry in index.offsets.prefix(16) {
             _ = index.place(for: base + Int64(entry.relativeOffset))
         }
@@ -80,7 +79,7 @@ private func checkIndex(_ bytes: [UInt8]) {
         invariant(again?.offsets == index.offsets, "the index changes as it is written again")
     }
     look(parts[0], parts[1])
-    // As entries behind which the footer is right.
+    // Again as entries with a valid footer.
     func footed(_ entries: [UInt8]) -> [UInt8] {
         var buffer = ByteBuffer(bytes: entries)
         let footer = SegmentIndex(baseOffset: base, interval: 4_096).encoded(segmentSize: size)

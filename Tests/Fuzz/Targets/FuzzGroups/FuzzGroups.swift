@@ -12,8 +12,7 @@ enum FuzzGroups {
     }
 }
 
-/// Decodes the input as something that consumer groups take from strangers or from their log; its first byte says
-/// what.
+/// Decodes the input as untrusted consumer group input or as a group record, selected by its first byte.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let input = [UInt8](UnsafeRawBufferPointer(start: data, count: count))

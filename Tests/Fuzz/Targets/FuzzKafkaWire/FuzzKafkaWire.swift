@@ -25,7 +25,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
 }
 
 extension KafkaAPI {
-    /// What is written once is the same when it is read and written again.
+    /// Checks that re-encoding is stable after the first round trip.
     fileprivate static func check(_ body: ByteBuffer, _ header: KafkaRequestHeader) {
         let version = header.version
         if let request = try? request(from: body, version: version) {

@@ -14,10 +14,10 @@ enum FuzzLog {
     }
 }
 
-/// Opens a log whose segments are made of the input, reads all of it, cuts it and goes on with it.
+/// Opens a log whose segments are built from the input, reads it, truncates it and appends to it.
 ///
-/// The first four bytes say how it is opened; in a second pass checksums, lengths and offsets are made
-/// right, so that there is more to be read than a torn tail.
+/// The first four bytes select the options. A second pass corrects checksums, lengths and offsets, so that there is
+/// more to read than a torn tail.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let input = [UInt8](UnsafeRawBufferPointer(start: data, count: count))
@@ -33,7 +33,7 @@ public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// The same with as many whole batches as there is room for, one after the other.
+/// Returns the input as consecutive well-formed batches, as many as fit.
 private func repaired(_ bytes: [UInt8]) -> [UInt8] {
     var buffer = ByteBuffer(bytes: bytes)
     var index = 0
@@ -95,7 +95,7 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
     builder.append(key: nil, value: ByteBuffer(string: "on it goes"), timestamp: 1)
     let batch = builder.finish()
     let headers = try RecordBatches.validateForAppend(batch, maxBatchBytes: 1_000)
-    // No leader's epoch is older than what it finds, below the log start either.
+    // A leader's epoch is never older than any in its log, even below the log start offset.
     try log.appendAsLeader(batch, headers: headers, leaderEpoch: LeaderEpoch(.max))
     let (start, end) = (log.logStartOffset, log.logEndOffset)
     guard report.outcome != .trusted else { return }
@@ -108,7 +108,7 @@ private func check(_ bytes: [UInt8], _ options: [UInt8]) throws {
         "it ends at \(again.logEndOffset) instead of \(end): \(second)")
 }
 
-/// Reads all there is; what is not good is told, or passed over, but never goes on for ever.
+/// Reads the whole log; corruption may be reported or skipped, but the reader must terminate.
 private func walk(_ log: Log) {
     var offset = log.logStartOffset
     while offset < log.logEndOffset {

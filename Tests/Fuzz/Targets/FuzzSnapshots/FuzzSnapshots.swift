@@ -16,7 +16,7 @@ enum FuzzSnapshots {
     }
 }
 
-/// Reads the input as a snapshot of the metadata, as it is, and again as batches that are whole.
+/// Reads the input as a metadata snapshot, unchanged and again as well-formed batches.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzz(_ data: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let input = [UInt8](UnsafeRawBufferPointer(start: data, count: count))
@@ -51,7 +51,7 @@ private func check(_ bytes: [UInt8]) {
     } catch {
         return
     }
-    // What is whole says the same when it is written again.
+    // A valid snapshot must round-trip.
     do {
         var writer = try SnapshotWriter(
             id, in: "/again", voters: reader.voters,
@@ -62,10 +62,10 @@ private func check(_ bytes: [UInt8]) {
             path: "/again/\(SnapshotFile.name(of: id))", fileSystem: disk)
         for record in records {
             let other = try again.next()
-            invariant(other == record, "a record is another one")
+            invariant(other == record, "a record changed in the round trip")
         }
         try again.finish()
-        invariant(again.voters == reader.voters, "the voters are others")
+        invariant(again.voters == reader.voters, "the voters changed in the round trip")
     } catch {
         invariant(false, "\(error)")
     }
