@@ -1,4 +1,4 @@
-"""What must hold all the while, and how everything heals once the faults have ended."""
+"""Checks safety invariants throughout a run, and recovery after the faults have ended."""
 
 import json
 import math
@@ -15,19 +15,19 @@ class Checks:
     def __init__(self, cluster):
         self.cluster, self.history, self.fail = cluster, cluster.history, cluster.fail
         self.logs = Logs(cluster.machines, cluster.disks)
-        # The seconds that each step of healing may take.
+        # The timeout for each recovery step, in seconds.
         self.patience = cluster.plan.get("patience", 120)
         self.quorum = Quorum(cluster)
         self.health = Health(cluster, self.quorum)
         # By partition: the highest offset that a client knows to be committed, and its value.
         self.committed = {}
         self.confirmed_topics = set()
-        # By partition: its leader before the last change of the metadata.
+        # By partition: its leader before the last metadata change.
         self.leaders = {}
         cluster.watch = self.watch
         self.check_notes()
 
-    # All the while
+    # Safety checks
 
     def watch(self, lines):
         before = self.quorum.committed
@@ -61,16 +61,16 @@ class Checks:
         sent = self.history.sends[value][0]
         robbed = [node for node in self.cluster.brokers if destroyed.get(node, -math.inf) >= sent]
         if len({*holders, *robbed}) < MIN_ISR:
-            self.fail("P1", f"{text}, and is on the disks of {holders} alone")
+            self.fail("P1", f"{text}, but is only on the disks of {holders}")
         state = metadata.partition(TOPIC, partition)
         for node in state.isr + state.eligible if state else []:
-            # The controller has to know of a lost disk once the broker has registered again and is unfenced.
-            # Of an old disk it can't know, and elects the replica only if no other has a better log.
+            # The controller must know of a lost disk once the broker has re-registered and is unfenced. It cannot
+            # detect a disk restored to an older state, and elects that replica only if no other has a better log.
             is_excused = node in destroyed and (
                 destroyed[node] >= metadata.registered[node] or node in metadata.fenced
                 or node in state.unproven)
             if node not in holders and not is_excused:
-                self.fail("P3", f"{text}, and is not on the disk of {node} in {state}")
+                self.fail("P3", f"{text}, but is not on the disk of {node} in {state}")
 
     def check_leaders(self):
         """C16: a broker that has been unreachable since it started takes no partition from another in-sync replica."""
@@ -83,19 +83,19 @@ class Checks:
                 self.fail("C16", f"broker {it.leader}, which no peer can reach, took {it} from {before}")
 
     def check_notes(self):
-        """R7, R8: the metadata that brokers have noted as committed is on a majority, and stays."""
+        """R7, R8: metadata that brokers have checkpointed as committed is on a majority and is never lost."""
         for node in self.cluster.brokers:
             note = self.cluster.machines.read(node, "/data/a/committed-metadata") or b""
-            # A version and the number of lines come first.
+            # The file starts with a version and a line count.
             if len(words := note.split()) >= 4:
                 batch = self.quorum.batches.get((int(words[3]), int(words[2])))
                 self.quorum.expect_committed(batch, f"broker {node} relies on {batch}")
         self.cluster.later(0.25, self.check_notes)
 
-    # In the end
+    # Recovery checks
 
     def judge(self):
-        """Everything heals by itself, and nothing that was promised is missing."""
+        """Checks that the cluster recovers without intervention and that no acknowledged data is missing."""
         self.expect(self.partition_trouble)
         self.judge_clients()
         self.expect(lambda: self.voter_trouble() or self.quorum_trouble())
@@ -103,17 +103,17 @@ class Checks:
         self.expect(self.folder_trouble, "B10")
         self.expect(self.replica_trouble, "P6")
         self.expect(self.table_trouble, "P24")
-        # What an operator's disks have lost stays a finding until the operator acts.
+        # Data loss remains a health finding until an operator acts.
         if not self.cluster.destroyed:
             self.expect(self.health.false_alarm, "H2")
 
     def expect(self, find_trouble, rule="wedge"):
-        """Waits until `find_trouble` has nothing to tell."""
+        """Waits until `find_trouble` returns nothing; fails the run on timeout."""
         end = self.cluster.now + self.patience
         while trouble := find_trouble():
             if self.cluster.now > end:
                 if rule == "wedge" and self.health.says_all_is_well() and find_trouble():
-                    self.history.break_rule("H1", f"health says that all is well, but {trouble}")
+                    self.history.break_rule("H1", f"the health check passes, but {trouble}")
                 self.fail(rule, f"{self.patience} s after the faults {trouble}")
             self.cluster.wait(0.5)
 
@@ -123,23 +123,23 @@ class Checks:
                 return f"there is still {it}"
         text = self.cluster.command("topic", "describe", TOPIC, "--output", "json", patience=20)
         if not text:
-            return "the topic can't be described"
+            return "the topic cannot be described"
         for it in json.loads(text)["partitions"]:
             if (it["leader"] is None or sorted(it["isr"]) != sorted(it["replicas"])
                     or len(it["replicas"]) < 3 or it["addingReplicas"]):
                 return f"a partition is not in sync: {json.dumps(it)}"
 
     def voter_trouble(self):
-        """R24: an operator can make every controller a voter again, with the disk that it has now."""
+        """R24: an operator can add every controller back as a voter, with its current disk."""
         for node, directory in self.cluster.directories.items():
             if self.quorum.committed.voters.get(node) != directory:
                 self.cluster.command("quorum", "add-voter", self.cluster.voter(node))
-                return f"controller {node} can't be made a voter"
+                return f"controller {node} cannot be added as a voter"
 
     def quorum_trouble(self):
         for node, end in self.quorum.ends.items():
             if end is not self.quorum.newest:
-                return f"controller {node} has {end}, and the leader {self.quorum.newest}"
+                return f"controller {node} has {end}, but the leader has {self.quorum.newest}"
 
     def judge_clients(self):
         cluster, history = self.cluster, self.history
@@ -148,10 +148,10 @@ class Checks:
             waiting = sorted(history.sends.keys() - history.written.keys())
             self.fail(
                 "wedge", f"{len(waiting)} records are still not written, such as {waiting[:3]};"
-                f" the producers ended with {[producer.exit_code for producer in producers]}")
+                f" the producers exited with {[producer.exit_code for producer in producers]}")
         cluster.start_client("end", "read", partitions=cluster.plan["partitions"], end=1)
         if not cluster.finish([cluster.clients["end"]], 60):
-            self.fail("wedge", "the topic can't be read to its end")
+            self.fail("wedge", "the topic cannot be read to its end")
         found = history.judge_end("end")
         if cluster.plan["members"]:
             cluster.wait_until(
@@ -161,7 +161,7 @@ class Checks:
             cluster.start_client("effects", "effects")
             values = set(found.values())
             self.expect(lambda: history.undone(values, history.effects, "have had no effect"), "T7")
-            self.expect(lambda: history.undone(values, history.worked, "have reached no worker"), "G9")
+            self.expect(lambda: history.undone(values, history.worked, "have reached no share consumer"), "G9")
 
     def deleted_topics(self):
         return [name for name, it in self.cluster.deletions.items() if it.exit_code == 0]
@@ -172,10 +172,10 @@ class Checks:
         listed = self.cluster.command("topic", "list", "--output", "json") or "[]"
         for name in sorted(self.confirmed_topics - self.cluster.deletions.keys()):
             if f'"{name}"' not in listed:
-                return f"the topic {name}, which was made, is gone"
+                return f"created topic {name} is missing"
         for name in self.deleted_topics():
             if f'"{name}"' in listed:
-                return f"the topic {name}, which was deleted, is there"
+                return f"deleted topic {name} still exists"
 
     def folder_trouble(self):
         for node in self.cluster.brokers:
@@ -185,11 +185,11 @@ class Checks:
                         return f"broker {node} still has a log of the deleted topic {name}"
 
     def table_trouble(self):
-        """P24: all replicas of a compacted topic give a read_committed consumer the same result, and the right one."""
+        """P24: all replicas of a compacted topic give a read_committed consumer the same, correct result."""
         metadata = self.quorum.metadata
         for topic in sorted(name for name in metadata.topics if name == TABLE or name.startswith("__")):
             for number in range(sum(key[0] == metadata.topics[topic] for key in metadata.partitions)):
-                # A flipped bit may not have been noticed yet.
+                # Injected corruption may not have been detected yet.
                 nodes = [
                     node for node in metadata.partition(topic, number).replicas
                     if self.cluster.destroyed.get(node) != math.inf]
@@ -206,7 +206,7 @@ class Checks:
             expected = self.logs.bits(first, f"{TOPIC}-{number}")
             for node in others:
                 difference = self.logs.bits(node, f"{TOPIC}-{number}") ^ expected
-                # The bit that the director has flipped is copied when the log moves to another directory.
+                # An injected bit flip is copied when the log moves to another directory.
                 rotten = sum(self.cluster.destroyed.get(it) == math.inf for it in (first, node))
                 if difference.bit_count() > rotten:
                     return f"partition {number} on {node} differs from that on {first}"

@@ -1,4 +1,4 @@
-"""The cluster of one run: its time, its nodes, its clients and its operator."""
+"""The cluster of one run: its clock, nodes, clients and operator commands."""
 
 import base64
 import heapq
@@ -12,12 +12,12 @@ from plan import FIRST_BROKER, MACHINES, OPERATOR
 from planted import FORGOTTEN
 
 TOPIC = "work"
-# With short timers: a compacted topic, and one with retention.
+# Topics for runs with short timers: one compacted, one with retention.
 TABLE, RECENT = "table", "recent"
 
 
 class RuleBroken(Exception):
-    """Ends a run, since what follows a broken rule says nothing more."""
+    """Ends a run at the first invariant violation, since later results would be meaningless."""
 
 
 class Cluster:
@@ -30,28 +30,28 @@ class Cluster:
         self.history.undisturbed = lambda name: self.is_undisturbed(self.clients[name].machine, 1)
         self.history.was_cut_off = lambda name: self.now < self.cut_off.get(self.clients[name].machine, -math.inf) + SESSION
         self.actions, self.action_count = [], 0
-        # Called whenever the director has the turn, with the words of each line that clients have said.
+        # Called whenever the director runs, with each new line of client output split into words.
         self.watch = lambda lines: None
         self.controllers = list(range(1, plan["controllers"] + 1))
         self.brokers = list(range(FIRST_BROKER, FIRST_BROKER + plan["brokers"]))
         self.disks = {node: ["a"] for node in self.controllers}
         self.disks |= {node: ["a", "b"][:plan["directories"]] for node in self.brokers}
-        # By controller: the id of its metadata directory, at first and now.
+        # By controller: its initial and current metadata directory id.
         self.first_voters = {node: bytes([node] * 16) for node in self.controllers}
         self.directories = dict(self.first_voters)
-        # Processes: by node, by the name of the client, and by the name of the topic that they make or delete.
+        # Processes: by node id, by client name, and by the topic that they create or delete.
         self.nodes, self.clients, self.creations, self.deletions = {}, {}, {}, {}
-        # Commands that remove a voter and were not judged yet, each with the voter and the end of the metadata before.
+        # Unchecked remove-voter commands, each with the voter and the metadata end offset when it started.
         self.removals = {}
-        # The nodes that are kept down, that wait for their service manager, and that have an empty disk.
+        # Nodes that are held down, waiting for an automatic restart, or unformatted.
         self.down, self.restarting, self.unformatted = set(), set(), set()
-        # By broker: since when connections to it are dropped.
+        # By broker: since when inbound connections are dropped.
         self.unreachable = {}
-        # By machine: until when it may stand still.
+        # By machine: until when it may be stalled.
         self.disturbed = {}
-        # By machine: until when packets to it may be lost or late.
+        # By machine: until when packets to it may be lost or delayed.
         self.cut_off = {}
-        # By node: until when it may lose what it has made durable.
+        # By node: until when it may lose durable data.
         self.destroyed = {}
         self.environment = [f"MILLRACE_TEST_BROKEN_RULE={options.planted}"] if options.planted else []
 
@@ -74,7 +74,7 @@ class Cluster:
         heapq.heappush(self.actions, (self.now + seconds, self.action_count, action))
 
     def wait(self, seconds):
-        """Lets time pass, and does what is due on the way."""
+        """Advances time, running scheduled actions as they become due."""
         until = self.now + seconds
         while (now := self.now) < until:
             while self.actions and self.actions[0][0] <= now:
@@ -84,7 +84,7 @@ class Cluster:
             self.listen()
 
     def wait_until(self, condition, patience, step=0.05):
-        """Returns whether the condition came to hold in time."""
+        """Returns whether the condition became true before the timeout."""
         end = self.now + patience
         while not condition():
             if self.now > end:
@@ -125,7 +125,7 @@ class Cluster:
             "broker.stabilization.ms": 2000,
         }
         if any(fault["kind"] == "old disk" for fault in self.plan["faults"]):
-            # The others may stay away for longer than a replica usually waits for them.
+            # The other replicas may be down for longer than the default wait.
             settings["eligible.leader.wait.ms"] = 3_600_000
         if node in self.brokers:
             settings |= {
@@ -173,9 +173,9 @@ class Cluster:
         self.supervise()
         if not self.wait_until(
                 lambda: all("is ready" in " ".join(it.said) for it in self.nodes.values()), 60):
-            self.fail("wedge", "the cluster does not start")
+            self.fail("wedge", "the cluster did not start")
         if self.command("topic", "create", TOPIC, "--partitions", self.plan["partitions"]) is None:
-            self.fail("wedge", "the new cluster makes no topic")
+            self.fail("wedge", "the new cluster failed to create a topic")
         commands = []
         if self.plan.get("once"):
             commands += [
@@ -187,20 +187,20 @@ class Cluster:
                 f"topic create {RECENT} --config segment.ms=300 --config retention.ms={self.milliseconds('retention')}"]
         for command in commands:
             if self.command(*command.split()) is None:
-                self.fail("wedge", f"the new cluster refuses: {command}")
+                self.fail("wedge", f"the new cluster rejected: {command}")
 
     def compaction_configs(self):
         return [f"delete.retention.ms={self.milliseconds('tombstones')}", "min.cleanable.dirty.ratio=0.01"]
 
     def shorten_internal_timers(self, topics, done=frozenset()):
-        """Gives each internal topic the short timers soon after its first client has created it."""
+        """Applies the short timers to each internal topic soon after it is created."""
         new = {name for name in topics() if name.startswith("__")} - done
         for name in sorted(new):
             self.begin_command("topic", "alter", name, *(f"--set={it}" for it in self.compaction_configs()))
         self.later(0.5, lambda: self.shorten_internal_timers(topics, done | new))
 
     def add_disk(self, node, disk):
-        """Gives the node an empty disk, in the place of one of this name."""
+        """Gives the node an empty disk, replacing any disk of that name."""
         self.machines.add_disk(node, disk)
         self.set_disk(node, disk)
         self.unformatted.add(node)
@@ -212,7 +212,7 @@ class Cluster:
             node, disk, **({"sync_time": self.plan["sync"], "cold": self.plan["cold"]} | more))
 
     def start(self, node):
-        """Starts the node, or first the command that formats its disks."""
+        """Starts the node, formatting its disks first if necessary."""
         self.restarting.discard(node)
         if node in self.down or node in self.nodes and self.nodes[node].exit_code is None:
             return
@@ -223,9 +223,9 @@ class Cluster:
             self.environment)
 
     def supervise(self):
-        """Starts again what has ended by itself, as a service manager does, and tells of traps."""
+        """Restarts nodes that have exited, as a service manager would, and reports traps."""
         for process in [*self.nodes.values(), *self.clients.values()]:
-            # The last two are the director's own signals, SIGKILL and SIGTERM.
+            # 137 and 143 result from the director's own SIGKILL and SIGTERM.
             if (code := process.exit_code) not in (None, 0, 1, 137, 143):
                 self.fail(
                     "trap", f"{process.name} ended with {code}: {process.messages().strip()[-600:]}")
@@ -238,15 +238,15 @@ class Cluster:
                 continue
             self.restarting.add(node)
             self.report(
-                f"{process.name} has ended ({process.exit_code}):"
+                f"{process.name} exited ({process.exit_code}):"
                 f" {process.messages().strip().splitlines()[-1:]}")
             self.later(1, lambda node=node: self.start(node))
         self.later(0.1, self.supervise)
 
-    # The operator
+    # Operator commands
 
     def finish(self, processes, patience):
-        """Waits for the end of all of these; returns whether it came, and without an error."""
+        """Waits for the processes to exit; returns whether all succeeded before the timeout."""
         self.wait_until(lambda: all(it.exit_code is not None for it in processes), patience)
         return all(process.exit_code == 0 for process in processes)
 
@@ -257,7 +257,7 @@ class Cluster:
             [self.options.millrace, *arguments, "--bootstrap", self.bootstrap()])
 
     def command(self, *arguments, patience=60):
-        """Runs a command of `millrace`; returns its output, or None if it failed."""
+        """Runs a `millrace` command; returns its output, or None if it failed."""
         process = self.begin_command(*arguments)
         if self.finish([process], patience):
             return "\n".join(process.said)
@@ -269,7 +269,7 @@ class Cluster:
         return ",".join(map(address, self.brokers))
 
     def voter(self, node):
-        """The controller as `quorum add-voter` takes it."""
+        """Formats the controller as an argument of `quorum add-voter`."""
         return f"{node}@{address(node)}/{id_text(self.directories[node])}"
 
     # Clients

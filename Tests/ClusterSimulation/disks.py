@@ -1,14 +1,14 @@
-"""Looks at the logs on the disks of simulated machines, whatever the programs there think of them."""
+"""Reads logs directly from the simulated disks, independently of the brokers."""
 
 import struct
 
 HEADER = struct.Struct(">qiibIhi")
-# Attributes of a batch.
+# Batch attribute bits.
 TRANSACTIONAL, CONTROL = 16, 32
 
 
 def batches(content, position=0):
-    """The bytes of each batch in a segment, as far as their headers make sense."""
+    """Yields each batch of a segment, up to the first invalid header."""
     while position + 61 <= len(content):
         _, length, _, magic, *_ = HEADER.unpack_from(content, position)
         end = position + 12 + length
@@ -45,20 +45,20 @@ def keyed_records(batch):
 
 
 def segments(machines, machine, folder, durable):
-    """(base offset, path) of the segments in a folder, in order."""
+    """Returns (base offset, path) for each segment in a directory, in offset order."""
     return [
         (int(name[:-4]), f"{folder}/{name}") for name in machines.names(machine, folder, durable)
         if name.endswith(".log")]
 
 
 class Logs:
-    """What each broker has of each partition."""
+    """The partition logs on each broker's disks."""
 
     def __init__(self, machines, disks):
         self.machines, self.disks = machines, disks
 
     def is_durable(self, machine, log, offset, value):
-        """Whether this record would still be there after a power failure."""
+        """Whether this record would survive a power loss."""
         for folder in self._folders(machine, log):
             paths = [
                 path for base, path in segments(self.machines, machine, folder, True)
@@ -70,7 +70,7 @@ class Logs:
     def _folders(self, machine, log):
         for disk in self.disks[machine]:
             yield f"/data/{disk}/{log}"
-        # While a log moves to another directory, there is a moment in which both copies have longer names.
+        # During a move between log directories, both copies briefly have a suffix in their names.
         for disk in self.disks[machine]:
             for name in self.machines.names(machine, f"/data/{disk}", True):
                 if name.startswith(log + "."):
@@ -96,7 +96,7 @@ class Logs:
         return {key: value for key, value in table.items() if value is not None}, set(pending), end
 
     def bits(self, machine, log):
-        """All segments of a log as one number, which zeros behind the last batch do not change."""
+        """Returns a log's bytes as one integer, which trailing zero padding does not change."""
         content = b"".join(
             self.machines.read(machine, path) for disk in self.disks[machine]
             for _, path in segments(self.machines, machine, f"/data/{disk}/{log}", False))

@@ -1,4 +1,4 @@
-"""Does the harm that a plan names: there is one method for each kind of fault."""
+"""Injects the faults of a plan, with one method per kind of fault."""
 
 import errno
 import json
@@ -18,13 +18,13 @@ class Faults:
     def __init__(self, cluster, quorum):
         self.cluster, self.quorum, self.machines = cluster, quorum, cluster.machines
         self.is_over = False
-        # What ends the faults that still last.
+        # Callbacks that end the active faults.
         self.remedies = []
-        # By node: its disks as they were.
+        # By node: snapshots of its disks.
         self.saved = {}
-        # By the name of a role: the machine that has it.
+        # By role name: the machine in that role.
         self.roles = {}
-        # Each fault has its own chance, so that it stays the same when others are left out.
+        # Each fault has its own random generator, so that removing other faults does not change it.
         self.chance = None
 
     def schedule(self):
@@ -37,7 +37,7 @@ class Faults:
     def do_harm(self, fault):
         if self.is_over:
             return
-        # In a scene the machines keep the roles that they had at its beginning.
+        # In a scene, roles are resolved once, at the first fault.
         if not self.roles or "scene" not in self.cluster.plan:
             self.roles = self.find_roles()
         fault = fault | {key: self.roles.get(fault[key], fault[key]) for key in ("node", "other")}
@@ -46,7 +46,7 @@ class Faults:
         getattr(self, "_" + fault["kind"].replace(" ", "_"))(fault, fault["node"], fault["for"])
 
     def find_roles(self):
-        """Who leads the quorum, the first partition and the group, and who follows them."""
+        """Maps role names to machines: the leaders and followers of the quorum, partition 0 and the group."""
         cluster, metadata = self.cluster, self.quorum.metadata
 
         def leader(topic, number):
@@ -83,7 +83,7 @@ class Faults:
 
     def end(self):
         self.is_over = True
-        self.cluster.report("the faults end")
+        self.cluster.report("all faults end")
         while self.remedies:
             self.remedies.pop(0)()
 
@@ -152,13 +152,13 @@ class Faults:
             ways += [(node, other) for other in others if other != node]
         for way in ways:
             self.machines.cut(*way, **how)
-            # Nobody sees a wholly isolated machine close a connection before the cut ends.
+            # Peers cannot see a fully isolated machine close a connection until the partition heals.
             is_isolated = fault["way"] == "all" and way[1] == node and not how
             self.cluster.later(time if is_isolated else 0, partial(note, way[1], self.cluster.now + time))
         self.mend_after(time, lambda: [self.machines.mend(*way) for way in ways])
 
     def _unreachable(self, fault, node, time):
-        """A broker restarts behind a firewall: it reaches everybody, and nobody can connect to it."""
+        """Restarts a broker behind a firewall that allows only outbound connections."""
         def open_port():
             self.machines.library.dropInbound(node, False)
             del self.cluster.unreachable[node]
@@ -199,7 +199,7 @@ class Faults:
         self.remedies.append(lambda: self.machines.fail_syncs(node, disk, 0, code))
 
     def _rot(self, fault, node, time):
-        """One bit flips, in half of all cases in a segment."""
+        """Flips one bit of a file; at least half of the time, of a segment."""
         sizes = {
             path: size for disk in self.cluster.disks[node]
             for path in self.machines.files(node, f"/data/{disk}", True)
@@ -210,23 +210,23 @@ class Faults:
         self.flip(node, path, self.chance.randrange(sizes[path]))
 
     def _rotten_end(self, fault, node, time):
-        """One bit flips in the last batch of a controller's log, which looks like a torn write then."""
+        """Flips one bit in the last batch of a controller's log, which then looks like a torn write."""
         _, path = segments(self.machines, node, FOLDER, True)[-1]
         self.flip(node, path, len(self.machines.read(node, path, True).rstrip(b"\0")) - 1)
 
     def _rotten_start(self, fault, node, time):
-        """One bit flips in the first batch of a controller's log, which it then has to refetch (R27)."""
+        """Flips one bit in the first batch of a controller's log, which it must then refetch (R27)."""
         _, path = segments(self.machines, node, FOLDER, True)[0]
         self.flip(node, path, 70)
 
     def flip(self, node, path, position):
-        self.cluster.report(f"{path} on {node} rots at {position}")
+        self.cluster.report(f"{path} on {node} is corrupted at {position}")
         self.machines.rot(node, path, position, self.chance.randrange(8))
-        # Nobody knows when the node notices, and cuts its log.
+        # The node may detect the corruption and truncate its log at any later time.
         self.cluster.destroyed[node] = math.inf
 
     def _empty_disk(self, fault, node, time):
-        """Some or all disks come back empty, and are formatted with the same command as at first."""
+        """Replaces some or all disks with empty ones, which are formatted with the original command."""
         cluster = self.cluster
         if node in cluster.down:
             return
@@ -238,12 +238,12 @@ class Faults:
         if node in cluster.brokers:
             self.mend_after(time, lambda: self.come_back(node, needs_power=True))
         else:
-            # The quorum relies on this taking longer than a leader needs to resign: see `VoterPast`.
+            # The quorum assumes that this takes longer than a leader needs to resign.
             self.quorum.look_at(node)
             cluster.later(max(time, RESIGNATION), lambda: self.come_back(node, needs_power=True))
 
     def _new_disk(self, fault, node, time):
-        """Disks come back empty, and a controller gets another directory id (R16)."""
+        """Replaces disks with empty ones; a controller also gets a new directory id (R16)."""
         if node in self.cluster.controllers and node not in self.cluster.down:
             self.cluster.directories[node] = bytes([100 + node] * 16)
         self._empty_disk(fault, node, time)
@@ -253,9 +253,9 @@ class Faults:
             disk: self.machines.save_disk(node, disk) for disk in self.cluster.disks[node]}
 
     def _old_disk(self, fault, node, time):
-        """The power fails, and the disks come back as they were at some earlier time."""
+        """Cuts the power and restores the disks from an earlier snapshot."""
         def restore():
-            self.cluster.report(f"the disks of {node} are as they were")
+            self.cluster.report(f"the disks of {node} are restored from a snapshot")
             self.cluster.destroyed[node] = self.cluster.now
             for disk, saved in self.saved[node].items():
                 self.machines.restore_disk(node, disk, saved)
@@ -278,7 +278,7 @@ class Faults:
         self.cluster.start_member()
 
     def _member_frozen(self, fault, node, time):
-        """A member stands still for good, and its connections stay open."""
+        """Suspends a member permanently, leaving its connections open."""
         member = self.chance.choice(self.cluster.running_clients("m"))
         member.send(signal.SIGSTOP)
         self.cluster.disturb(member.machine, math.inf)
@@ -290,10 +290,10 @@ class Faults:
     def _client_cut(self, fault, node, time):
         self._cut(fault, self.chance.choice(self.cluster.running_clients()).machine, time)
 
-    # What operators do meanwhile
+    # Concurrent operator commands
 
     def begin_command(self, *arguments):
-        """Starts a command, which is given up when the faults end."""
+        """Starts a command that is killed when the faults end."""
         command = self.cluster.begin_command(*arguments)
         self.remedies.append(command.kill)
         return command
@@ -325,7 +325,7 @@ class Faults:
             *self.chance.choice([[], ["--bytes-per-second", 500_000]]))
 
     def _voter_changed(self, fault, node, time):
-        """A voter becomes an observer, or an observer a voter; with `force`, also without a live majority."""
+        """Removes a voter or adds an observer as a voter; with `force`, even without a live majority."""
         force = ["--force"] if fault.get("force") else []
         if node in self.quorum.committed.voters:
             command = self.begin_command("quorum", "remove-voter", node, *force)
@@ -355,7 +355,7 @@ class Faults:
         cluster.later(5, remove)
 
     def _unsafe_command(self, fault, node, time):
-        """A broker dies, and the operator gives commands as if it ran, or as if another one had died."""
+        """Kills a broker, then runs commands that assume it is alive or that another broker died."""
         self._kill(fault, node, time)
         others = [it for it in self.cluster.brokers if it != node]
         target = ",".join(map(str, [node, *self.chance.sample(others, 2)]))

@@ -1,9 +1,9 @@
-"""Holds `millrace cluster health` against what the director knows."""
+"""Compares the output of `millrace cluster health` with the actual state of the simulation."""
 
 import math
 import re
 
-# How long something must have been wrong before the command starts, and the time between two commands.
+# In seconds: how long a problem must have existed before the command starts, and the time between commands.
 GRACE, INTERVAL = 3, 4
 STRAYS = r"broker \d+: \d+ logs are set aside; `millrace topic restore` shows them and brings them back"
 
@@ -11,9 +11,9 @@ STRAYS = r"broker \d+: \d+ logs are set aside; `millrace topic restore` shows th
 class Health:
     def __init__(self, cluster, quorum):
         self.cluster, self.quorum = cluster, quorum
-        # Since when each fault or stuck thing has been seen without interruption.
+        # By problem: since when it has existed continuously.
         self.since = {}
-        # The command that runs, and when it started.
+        # The running command and its start time.
         self.command, self.started = None, -math.inf
 
     def troubles(self):
@@ -22,12 +22,12 @@ class Health:
         yield from (f"node {node} is down" for node in sorted(cluster.down & members))
         yield from (f"broker {node} is unreachable" for node in cluster.unreachable)
         for (topic, number), it in metadata.partitions.items():
-            # A replica that is being added is not in sync, and that is no fault.
+            # A replica that is being added is expected to be out of sync.
             if it.leader < 0 or len(it.isr) < min(3, len(it.replicas)):
                 yield f"partition {number} of {topic.hex()} has only {it.isr} in sync"
 
     def watch(self):
-        """H1: the command never says that all is well while something was wrong from before its start to its end."""
+        """H1: the command never reports a healthy cluster if a problem lasted from before its start until its end."""
         now = self.cluster.now
         self.since = {it: self.since.get(it, now) for it in self.troubles()}
         if self.command and self.command.exit_code is not None:
@@ -48,7 +48,7 @@ class Health:
         return "All is well" in self.ask()
 
     def false_alarm(self):
-        """H2: once everything has healed, the command says so."""
+        """H2: after recovery, the command reports a healthy cluster."""
         text = self.ask()
         # A failed sync can destroy the file that names a log's topic. Only an operator deletes such a stray.
         if any(it["kind"] == "failed sync" for it in self.cluster.plan["faults"]) and re.fullmatch(STRAYS, text):

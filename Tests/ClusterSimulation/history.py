@@ -1,35 +1,35 @@
-"""Judges what clients were told, by the rules of `Tests/INVARIANTS.md`; no server's opinion counts."""
+"""Checks the history observed by clients against `Tests/INVARIANTS.md`, without relying on server state."""
 
 # The session timeout of group members, in seconds.
 SESSION = 5
 
 
 class History:
-    """Everything that the clients of one run have said, and which rules that breaks."""
+    """The events that the clients of one run have reported, and the invariant violations among them."""
 
     def __init__(self, forgets_producers):
         self.violations = []
         # T1 and T3 hold only while producer state is kept: a retry that comes later is appended again.
         self.forgets_producers = forgets_producers
-        # By key of the compacted topic: the last that its producer has said of it.
+        # By key of the compacted topic: the last state that its producer reported.
         self.keys = {}
         # By value: when it was sent, to which partition, and the highest offset acknowledged before.
         self.sends = {}
         # By value: the offset.
         self.written = {}
         self.failed = set()
-        # By partition and offset: the value, and who said so first.
+        # By partition and offset: the value, and the first client to report it.
         self.values = {}
         self.acknowledged = {}
-        # Of groups, by client: the partitions that it has; where its next record has to be.
+        # By group member: its assigned partitions, and the offset expected next.
         self.owned = {}
         self.committed = {}
         self.started = {}
         self.read_by_group = set()
-        # Of readers without a group, by client and partition: the next offset.
+        # For consumers without a group, by client and partition: the next offset.
         self.positions = {}
         self.scans = {}
-        # The values that transactions have copied; that workers were about to accept, and have accepted.
+        # Values copied by transactions; values that share consumers were about to accept, and have accepted.
         self.effects, self.worked, self.accepted = set(), set(), set()
         self.undisturbed = lambda client: True
         self.was_cut_off = lambda client: False
@@ -51,7 +51,7 @@ class History:
             if partition not in self.owned[member] or not self.undisturbed(member):
                 del self.displaced[member, partition]
             elif now > since + SESSION:
-                self.break_rule("G1", f"{member} still has partition {partition} a session after another got it")
+                self.break_rule("G1", f"{member} still owns partition {partition} a session timeout after losing it")
 
     # Producers
 
@@ -76,7 +76,7 @@ class History:
         self.failed.add(rest[1])
 
     def _forgotten(self, now, client, rest):
-        self.break_rule("T2", f"{client} was refused with UNKNOWN_PRODUCER_ID")
+        self.break_rule("T2", f"{client} was rejected with UNKNOWN_PRODUCER_ID")
 
     def _see(self, client, partition, offset, value, how):
         known = self.values.setdefault((partition, offset), (value, client))
@@ -85,7 +85,7 @@ class History:
                 "P13", f"{value} {how} to {client} at offset {offset} of partition {partition},"
                 f" where {known[1]} had {known[0]}")
 
-    # Readers
+    # Consumers
 
     def _begin(self, now, client, rest):
         self.positions[client] = {}
@@ -93,13 +93,13 @@ class History:
 
     def _gap(self, now, client, rest):
         partition, start, end = (int(part) for part in rest)
-        self.break_rule("P13", f"{client} was told that {start} to {end} of {partition} are gone")
+        self.break_rule("P13", f"{client} found offsets {start} to {end} of partition {partition} deleted")
 
     def _read(self, now, client, rest):
         partition, offset, value = int(rest[0]), int(rest[1]), rest[2]
         self._see(client, partition, offset, value, "was read")
         if value in self.failed:
-            self.break_rule("P16", f"{value} was read, but its write had certainly failed")
+            self.break_rule("P16", f"{value} was read, but its write had definitely failed")
         if client in self.owned:
             return self._read_in_group(now, client, partition, offset)
         expected = self.positions.setdefault(client, {}).get(partition, 0)
@@ -110,7 +110,7 @@ class History:
         self.positions[client][partition] = offset + 1
         self.scans.setdefault(client, {})[(partition, offset)] = value
 
-    # Members of groups
+    # Group members
 
     def _joining(self, now, client, rest):
         self.owned[client] = set()
@@ -126,7 +126,7 @@ class History:
                     self.displaced.setdefault((other, partition), now)
                 else:
                     self.break_rule(
-                        "G1", f"{client} got partition {partition}, which {other} still had")
+                        "G1", f"{client} was assigned partition {partition}, which {other} still owned")
             self.owned[client].add(partition)
             self.started[(client, partition)] = self.committed.get(partition, 0)
 
@@ -140,18 +140,18 @@ class History:
             self.owned[client] = set()
 
     def ended(self, client):
-        """The client's process is gone."""
+        """Records that the client's process has exited."""
         if client in self.owned:
             self.owned[client] = set()
 
     def _read_in_group(self, now, client, partition, offset):
         self.read_by_group.add((partition, offset))
         if (client, partition) in self.displaced and self.undisturbed(client):
-            self.break_rule("G1", f"{client} read partition {partition} after another member had got it")
+            self.break_rule("G1", f"{client} read partition {partition} after it was assigned to another member")
         start = self.started.pop((client, partition), None)
         if start is not None and offset < start:
             self.break_rule(
-                "G5", f"{client} began at offset {offset} of partition {partition}, but {start}"
+                "G5", f"{client} started at offset {offset} of partition {partition}, but {start}"
                 " had been committed")
 
     def _committed(self, now, client, rest):
@@ -159,11 +159,11 @@ class History:
             partition, offset = (int(number) for number in part.split(":"))
             self.committed[partition] = max(self.committed.get(partition, 0), offset)
 
-    # Transactions and queues
+    # Transactions and share groups
 
     def _effect(self, now, client, rest):
         if rest[0] in self.effects:
-            self.break_rule("T13", f"{rest[0]} has had its effect twice")
+            self.break_rule("T13", f"{rest[0]} was processed twice")
         self.effects.add(rest[0])
 
     def _worked(self, now, client, rest):
@@ -179,10 +179,10 @@ class History:
         if missing := sorted(values - done):
             return f"{len(missing)} records {how}, such as {missing[:3]}"
 
-    # The end
+    # Final checks
 
     def judge_end(self, reader):
-        """Compares all that was said with what `reader` has found in the end."""
+        """Compares the history with the final log contents, as read by `reader`."""
         found = self.scans.get(reader, {})
         places = {}
         last = {}
@@ -192,7 +192,7 @@ class History:
                 continue
             if value in places:
                 self.break_rule(
-                    "T1", f"{value} is there twice: at {places[value]} and {offset} of partition"
+                    "T1", f"{value} is duplicated: at {places[value]} and {offset} of partition"
                     f" {partition}")
             places[value] = offset
             client, number = value.rsplit("-", 1)
@@ -204,16 +204,16 @@ class History:
                 partition = self.sends[value][1]
                 self.break_rule(
                     "P1", f"{value} was acknowledged at offset {offset} of partition {partition},"
-                    f" and is {'gone' if value not in places else 'elsewhere'}")
+                    f" but is {'missing' if value not in places else 'elsewhere'}")
         for (partition, offset), (value, client) in sorted(self.values.items()):
             if (partition, offset) not in found:
                 self.break_rule(
-                    "P13", f"{client} had {value} at offset {offset} of partition {partition},"
-                    " and it is gone")
+                    "P13", f"{client} saw {value} at offset {offset} of partition {partition},"
+                    " but it is missing")
         return found
 
     def table_trouble(self, table):
-        """Compares what a read_committed consumer would have of the compacted topic with what was committed."""
+        """Compares a read_committed view of the compacted topic with the committed transactions."""
         for key, word in self.keys.items():
             if word in ("put", "deleted", "hidden") and (key.encode() in table) != (word == "put"):
                 return {"put": "lacks the committed", "deleted": "has the deleted", "hidden": "has the aborted"}[

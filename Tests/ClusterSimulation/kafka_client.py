@@ -1,10 +1,11 @@
-"""A producer that speaks Kafka's protocol in a simulation, with one request in flight.
+"""A minimal Kafka protocol producer for simulations, with one request in flight.
 
     kafka_client.py table|idle NAME BOOTSTRAP SECONDS
 
-`table` puts and deletes keys of a compacted topic in transactions of Kafka's first form, and aborts some. `idle` is
-idempotent, and continues its sequence after pauses in which the partition forgets it. Both stop after SECONDS. Client
-libraries use calls that are not simulated, so this one is written by hand; `history.py` judges what it prints.
+`table` puts and deletes keys of a compacted topic using the original transaction protocol, and aborts some
+transactions. `idle` is idempotent, and continues its sequence after pauses in which its producer state expires. Both
+stop after SECONDS. Existing client libraries make calls that are not simulated, so this one is written by hand.
+`history.py` checks its output.
 """
 
 import itertools
@@ -17,7 +18,7 @@ import time
 
 ROLE, NAME, BOOTSTRAP, SECONDS = sys.argv[1:]
 END = time.monotonic() + float(SECONDS)
-# Keys and versions of APIs.
+# API keys and versions.
 PRODUCE, METADATA, FIND_COORDINATOR = (0, 7), (3, 4), (10, 1)
 INIT_PRODUCER_ID, ADD_PARTITIONS, END_TRANSACTION = (22, 1), (24, 1), (26, 1)
 RETRIABLE = {3, 5, 6, 7, 13, 14, 15, 16, 19, 20, 51, 56}
@@ -93,7 +94,7 @@ class Producer:
         return connection
 
     def find(self, role):
-        """The host and port of the leader or the coordinator, as any broker knows them."""
+        """Looks up the host and port of the leader or the coordinator on any broker."""
         with self.connect(*random.choice(BOOTSTRAP.split(",")).split(":")) as connection:
             if role == "coordinator":
                 response = self.exchange(connection, FIND_COORDINATOR, string(self.transactional_id) + b"\1")
@@ -112,7 +113,7 @@ class Producer:
         return brokers[leader]
 
     def request(self, role, api, body, parse):
-        """Repeats a request until it succeeds; `parse` returns the error code and then the result."""
+        """Retries a request until it succeeds; `parse` returns the error code and the result."""
         while True:
             try:
                 if role not in self.connections:
@@ -162,7 +163,7 @@ class Producer:
 
 
 def change_table(producer, number, keys):
-    """Puts a key that is never put again, so that nothing but its tombstone or marker hides it."""
+    """Puts a unique key, so that only its tombstone or abort marker can hide it."""
     key, commits = f"{NAME}-{number}", random.random() < 0.7
     old = keys[:-3] if commits else []
     say(f"{'putting' if commits else 'hidden'} {key}")

@@ -1,4 +1,4 @@
-"""The simulated machines, for Python: what `Linux/director.cpp` offers."""
+"""Python bindings for the simulated machines in `Linux/director.cpp`."""
 
 import ctypes
 import os
@@ -14,12 +14,12 @@ class Process:
         self.machines, self.number, self.machine, self.name = machines, number, machine, name
         self.errors = ""
         self.rest = ""
-        # All lines that it has written to its standard output.
+        # All lines of its standard output.
         self.said = []
 
     @property
     def exit_code(self):
-        """None while it runs."""
+        """The exit code, or None while the process is running."""
         code = self.machines.library.exitCode(self.number)
         return None if code < 0 else code
 
@@ -30,7 +30,7 @@ class Process:
         self.send(signal.SIGKILL)
 
     def messages(self):
-        """What it has written to its standard error."""
+        """Returns the process's standard error."""
         machines = self.machines
         while count := machines.library.takeErrors(
             self.number, machines.buffer, ctypes.c_size_t(len(machines.buffer))
@@ -40,7 +40,7 @@ class Process:
 
 
 class Machines:
-    """All machines of one simulation, of which a process can have one at most."""
+    """The machines of a simulation. A process can run at most one simulation."""
 
     def __init__(self, library_path, seed, trace=None, core=None):
         self.library_path = library_path
@@ -57,13 +57,13 @@ class Machines:
         if core is not None:
             library.useCore(core)
         if library.begin(ctypes.c_uint64(seed), trace.encode() if trace else None) != 0:
-            raise OSError("the simulation gets no memory")
+            raise OSError("cannot allocate the simulation's shared memory")
         self.processes = []
-        # By source and target: since when nothing gets through.
+        # By source and target: since when the network path is blocked.
         self.cut_since = {}
 
     def start(self, machine, name, arguments, environment=()):
-        """Starts a program; it runs when time passes."""
+        """Starts a program, which runs once time advances."""
         variables = [
             "LD_PRELOAD=" + self.library_path, "SWIFT_DETERMINISTIC_HASHING=1",
             "SWIFT_BACKTRACE=enable=no", "TZ=UTC", "MALLOC_ARENA_MAX=1", *environment]
@@ -73,17 +73,17 @@ class Machines:
 
         number = self.library.start(machine, array(arguments), array(variables))
         if number < 0:
-            raise OSError(-number, f"{name} does not start")
+            raise OSError(-number, f"{name} failed to start")
         process = Process(self, number, machine, name)
         self.processes.append(process)
         return process
 
     def run(self, seconds):
-        """Lets time pass, or less if a process says something; returns the time in seconds."""
+        """Advances time, stopping early for urgent process output; returns the time in seconds."""
         return self.library.run(ctypes.c_int64(int(seconds * SECOND))) / SECOND
 
     def lines(self):
-        """(time, process, line) of what processes have written since this was asked last, in order."""
+        """Yields (time, process, line) for the output since the last call, in order."""
         time, number = ctypes.c_int64(), ctypes.c_int()
         while count := self.library.takeRemark(
             ctypes.byref(time), ctypes.byref(number), self.buffer, ctypes.c_size_t(len(self.buffer))
@@ -110,7 +110,7 @@ class Machines:
     def set_clock(self, machine, offset):
         self.library.setClock(machine, ctypes.c_int64(offset * SECOND))
 
-    # Ways between machines
+    # Network paths
 
     def cut(self, source, target, loss=0.0, delay=0.0):
         if loss == 0 and delay == 0:
@@ -156,7 +156,7 @@ class Machines:
         self.library.rot(machine, path.encode(), ctypes.c_uint64(position), bit)
 
     def news(self):
-        """The machines whose watched disks were written or synced since this was asked last."""
+        """Returns the machines whose watched disks were written or synced since the last call."""
         return iter(self.library.takeNews, 0)
 
     def names(self, machine, path, durable=False):
@@ -164,7 +164,7 @@ class Machines:
         return self.buffer[:count].decode().split("\n")[:-1]
 
     def read(self, machine, path, durable=False, position=0):
-        """The bytes of a file from `position` on; None if there is none."""
+        """Returns a file's contents from `position`, or None if it does not exist."""
         size = self.library.fileSize(machine, path.encode(), durable)
         if size < 0:
             return None
@@ -175,7 +175,7 @@ class Machines:
         return buffer.raw[:max(0, count)]
 
     def read_batch(self, machine, path, offset):
-        """The durable batch of a segment that has this offset; empty if there is none."""
+        """Returns the durable batch of a segment that contains the offset; empty if there is none."""
         count = self.library.readBatch(
             machine, path.encode(), ctypes.c_uint64(offset), self.buffer,
             ctypes.c_size_t(len(self.buffer)))

@@ -1,11 +1,11 @@
-"""Reads the records of the metadata log, and judges the decisions in them (the rules C)."""
+"""Decodes the metadata log and checks the controller invariants (C) against it."""
 
 import struct
 from dataclasses import dataclass, field
 
 
 class Reader:
-    """Takes values from the front of some bytes."""
+    """Decodes values sequentially from a byte string."""
 
     def __init__(self, content):
         self.content, self.position = content, 0
@@ -29,7 +29,7 @@ class Reader:
         return value - (1 << 64) if value >> 63 else value
 
     def sized(self):
-        """Bytes that follow their count in the zigzag form of records."""
+        """Reads bytes prefixed with a zigzag varint length."""
         return self.take(self.varint() >> 1)
 
 
@@ -38,14 +38,14 @@ def records(batch):
     reader = Reader(batch[61:])
     while reader:
         record = Reader(reader.sized())
-        # The attributes, the time and the offset come first.
+        # Skip the attributes, timestamp and offset.
         for _ in range(3):
             record.varint()
         yield record.sized(), record.sized()
 
 
 def leader_change(value):
-    """The leader, and those who voted for it (KIP-595)."""
+    """Decodes the leader and its granting voters (KIP-595)."""
     reader = Reader(value)
     leader, = reader.unpack(">2xi")
     reader.take(5 * (reader.varint() - 1))
@@ -58,7 +58,7 @@ def voter_set(value):
     for _ in range(reader.varint() - 1):
         node, directory = reader.unpack(">i16sx")
         voters[node] = directory
-        # The listener's name and host follow; then its port, two versions and three ends of tags.
+        # Skip the listener's name and host, then its port, two versions and three tag sections.
         for _ in range(2):
             reader.take(reader.varint() - 1)
         reader.take(9)
@@ -84,7 +84,7 @@ class Partition:
 
 
 class Metadata:
-    """What the committed records say. The numbers of fields are those of `MetadataRecord` in `Protocols`."""
+    """The committed metadata state. Field numbers are those of `MetadataRecord` in `Protocols`."""
 
     def __init__(self, cluster):
         self.cluster = cluster
@@ -99,7 +99,7 @@ class Metadata:
         return self.partitions.get((self.topics.get(topic), number))
 
     def apply(self, values):
-        """Applies the records of one batch, which count together."""
+        """Applies the records of one batch atomically."""
         handlers = {
             2: self._register, 4: self._change_broker, 5: self._make_topic, 6: self._remove_topic,
             7: self._make_partition, 8: self._change_partition, 11: self._issue_producer_ids}
@@ -110,7 +110,7 @@ class Metadata:
         for it in self.partitions.values():
             isr, eligible = set(it.isr), set(it.eligible)
             if isr & eligible or not isr | eligible <= set(it.replicas) or it.leader not in {-1, *isr}:
-                self.cluster.fail("C8", f"the controller has decided on {it}")
+                self.cluster.fail("C8", f"the controller committed {it}")
             if isr & self.fenced:
                 self.cluster.fail("C3", f"{sorted(isr & self.fenced)} are fenced in {it}")
 
@@ -136,7 +136,7 @@ class Metadata:
         self.partitions = {key: it for key, it in self.partitions.items() if key[0] != record[1]}
 
     def _make_partition(self, record):
-        # The ids of brokers are below 128, so that each is one byte of a packed list.
+        # Broker ids are below 128, so each takes one byte in a packed list.
         lists = [list(record.get(number, b"")) for number in (3, 4, 5)]
         self.partitions[record[1], record.get(2, 0)] = Partition(*lists, record[6])
 

@@ -1,10 +1,10 @@
-"""What happens in a run: all of it follows from the seed."""
+"""Generates the plan of a run from its seed."""
 
 import random
 
 from scenes import SCENES
 
-# Machines: controllers are 1 to 9, brokers 11 to 19, the operator has 30, and clients those up to the last.
+# Machine numbers: controllers 1 to 9, brokers 11 to 19, the operator 30, and clients the rest.
 FIRST_BROKER, OPERATOR, MACHINES = 11, 30, 64
 
 KINDS = {
@@ -14,13 +14,13 @@ KINDS = {
     "log moved": 3, "rolling": 1, "rot": 2, "empty disk": 1, "new disk": 1, "old disk": 1,
     "topic made": 4, "topic deleted": 2, "voter changed": 3, "handed over": 1,
 }
-# Mistakes of operators. They have their own chance, so that a seed keeps the other faults that it always had.
+# Operator mistakes. They use a separate random generator, so that they do not change a seed's other faults.
 MISTAKES = ("unreachable", "unsafe removal", "unsafe command")
 DESTRUCTIVE = ("rot", "empty disk", "new disk", "old disk")
 
 
 def make_scene(name, seed):
-    """A small cluster with little load, in which only the faults of one scene happen."""
+    """Returns a plan for a small, lightly loaded cluster with only the faults of one scene."""
     scene = SCENES[name]
     chance = random.Random(seed)
     faults = [
@@ -34,7 +34,7 @@ def make_scene(name, seed):
 
 
 def make(seed):
-    """The plan of a seed: settings, clients, and faults in the order of their times."""
+    """Returns the plan for a seed: settings, clients, and faults in time order."""
     chance = random.Random(seed)
     controllers = chance.choice([1, 3, 3, 3, 3, 3, 5])
     brokers = chance.choice([3, 3, 3, 4])
@@ -46,13 +46,13 @@ def make(seed):
         "jitter": chance.choice([0.0001, 0.001, 0.01]),
         "preemption": chance.choice([0.0, 0.0, 0.001, 0.01]),
         "sync": chance.choice([0.0002, 0.001, 0.005]), "cold": chance.choice([0, 0.1, 0.5]),
-        # Only segments above 64 KiB are filled with zeros ahead of their batches.
+        # Only segments above 64 KiB are preallocated with zeros.
         "segment": chance.choice([65536, 100_000, 1 << 20]),
         "snapshots": chance.choice([2, 3600]),
         "producers": chance.choice([1, 2, 3]), "members": chance.choice([1, 2, 3]),
         "readers": chance.choice([0, 1]), "size": chance.choice([10, 500, 5000]),
         "pause": chance.choice([20, 50, 200]),
-        # With clients that use transactions and a share group.
+        # Adds transactional clients and a share group.
         "once": seed % 4 == 0,
     }
     nodes = [*range(1, controllers + 1), *range(FIRST_BROKER, FIRST_BROKER + brokers)]
@@ -73,8 +73,8 @@ def make(seed):
             "number": chance.randrange(1 << 30),
         }
         if kind in DESTRUCTIVE:
-            # One broker and one of at least three voters may lose what they had (P1, R7). A voter whose disk goes
-            # back in time can't know what it has forgotten, so that no quorum is safe from that.
+            # One broker and one of at least three voters may lose data (P1, R7). No quorum tolerates a voter whose disk
+            # is rolled back, because the voter cannot detect the loss.
             if kind == "old disk" or controllers < 3 or "voter changed" in kinds:
                 fault["node"] = chance.choice(nodes[controllers:])
             role = "broker" if fault["node"] >= FIRST_BROKER else "controller"
@@ -91,13 +91,13 @@ def make(seed):
 
 
 def with_short_timers(plan, nodes):
-    """Makes the timers of days last seconds, so that absences outlast them, and adds mistakes of operators."""
+    """Shortens timers from days to seconds, so that outages outlast them, and adds operator mistakes."""
     chance = random.Random(f"timers {plan['seed']}")
     timers = {
         "retention": chance.choice([1, 3]), "tombstones": chance.choice([0.1, 1, 3]),
         "producer ids": chance.choice([2, 5, 3600]), "transactional ids": chance.choice([2, 10])}
     if plan["once"]:
-        # A retry that outlasts the producer's state is a second record, which rightly has a second effect.
+        # A retry after the producer state has expired is a second record, and is legitimately processed twice.
         timers["producer ids"] = 3600
     more = [
         {"at": round(chance.uniform(2, plan["seconds"]), 3), "kind": kind,

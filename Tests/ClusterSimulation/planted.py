@@ -1,7 +1,7 @@
-"""Bugs that can be planted, to see that the simulation notices them.
+"""Bugs that can be planted to verify that the simulation detects them.
 
-Some are left-out calls: the simulated disks tell the program that something is durable and do nothing. The others are
-rules that debug builds break when `MILLRACE_TEST_BROKEN_RULE` names them: the enums `BrokenRule` in the sources.
+Some are missing syncs: the simulated disk reports success and does nothing. The others are the cases of the
+`BrokenRule` enums in the sources, which debug builds enable through `MILLRACE_TEST_BROKEN_RULE`.
 """
 
 import re
@@ -9,7 +9,7 @@ from pathlib import Path
 
 SOURCES = Path(__file__).resolve().parent.parent.parent / "Sources"
 
-# By name: parts of the paths of files whose syncs are left out; `//` stands for all directories.
+# By bug: substrings of the paths whose syncs are skipped; `//` matches all directories.
 FORGOTTEN = {
     "recordsNotSynced": ["/work-", "syncfs"],
     "metadataNotSynced": ["/__cluster_metadata-0/00"],
@@ -18,11 +18,11 @@ FORGOTTEN = {
     "namesNotSynced": ["//"],
     "nothingSynced": ["/", "syncfs"],
 }
-# A disk's error is not told, as if it were ignored, or the sync were tried again with success.
+# A disk error is hidden from the program, as if it had ignored the error or retried the sync.
 IGNORED = ["failedSyncIgnored"]
 
-# By name: the scene that shows the bug, and the seed that found it last. Another build takes turns in another order, so
-# that the following seeds are tried, too. The bugs that are not listed here have no scene yet.
+# By bug: the scene that exposes it, and the seed that last found it. Scheduling differs between builds, so the
+# following seeds are tried too. Unlisted bugs have no scene yet.
 FOUND_BY = {
     "voteBeforeDurable": ("slow-voters", 1),
     "voteNotPersisted": ("slow-voters", 1),
@@ -70,7 +70,7 @@ FOUND_BY = {
 
 
 def rules():
-    """All rules that debug builds can break, each with the place where it is declared."""
+    """Returns the rules that debug builds can break, each with the directory that declares it."""
     found = {}
     for file in sorted(SOURCES.glob("**/BrokenRule.swift")):
         for name in re.findall(r"^\s+case (\w+)$", file.read_text(), re.MULTILINE):

@@ -1,4 +1,4 @@
-"""Judges the metadata quorum (the rules R) by its disks, after each write and each sync of a controller."""
+"""Checks the quorum invariants (R) against the controllers' disks after every write and sync."""
 
 import json
 import math
@@ -8,7 +8,7 @@ from disks import HEADER, batches, segments
 from metadata import Metadata, leader_change, records, voter_set
 
 FOLDER = "/data/a/__cluster_metadata-0"
-# R13: a leader without a majority resigns after 1.5 fetch timeouts; a second is added for what is under way.
+# R13: a leader without a majority resigns after 1.5 fetch timeouts; one second is added for work in flight.
 RESIGNATION = 4
 # The keys of control records.
 LEADER_CHANGE, VOTERS = b"\0\0\0\2", b"\0\0\0\6"
@@ -32,13 +32,13 @@ def crc32c(content):
 
 @dataclass(eq=False, repr=False)
 class Batch:
-    """A batch that some leader has appended. All of them form a tree, in which each log is a path."""
+    """A batch appended by a leader. The batches form a tree in which each log is a path."""
 
     epoch: int
     end: int
     content: bytes
     previous: "Batch"
-    # The directory ids by voter, as they are in force once this batch is appended.
+    # By voter: the directory id in effect once this batch is appended.
     voters: dict
     # The controllers that have had it on their disks.
     holders: set = field(default_factory=set)
@@ -68,14 +68,14 @@ class Quorum:
         self.root = Batch(0, 0, b"", None, cluster.first_voters, set(cluster.controllers))
         # All batches, by epoch and end offset.
         self.batches = {(0, 0): self.root}
-        # The last batch of the newest leader, and the last one that no election can take back.
+        # The last batch of the newest leader, and the last committed batch.
         self.newest = self.committed = self.root
         # By epoch: the leader, its process, and its first batch.
         self.leaders, self.processes, self.beginnings = {}, {}, {}
-        # What is durable: by controller its epoch and its last batch; by controller and epoch its vote, with the id of
-        # its directory, and when it began to campaign.
+        # Durable state. By controller: its epoch and last batch. By controller and epoch: its vote with its directory
+        # id, and when it became a candidate.
         self.epochs, self.ends, self.votes, self.campaigns = {}, {}, {}, {}
-        # By controller, path and durability: the sound bytes of a segment, and the last batch in them.
+        # By controller, path and durability: the valid bytes of a segment, and their last batch.
         self.known = {}
 
     def look_at(self, node):
@@ -120,14 +120,14 @@ class Quorum:
         if voted == node and (node, epoch) not in self.campaigns:
             self.campaigns[node, epoch] = self.cluster.now
             if self.is_long_alone(node, self.read_log(node, durable=False).voters):
-                self.fail("R12", f"controller {node} hears no majority, and has begun epoch {epoch}")
+                self.fail("R12", f"controller {node} cannot reach a majority, but started epoch {epoch}")
         if (voted, epoch) not in self.campaigns:
             self.fail(
                 "R12", f"controller {node} voted for {voted}, whose disk knows of no campaign in"
                 f" epoch {epoch}")
 
     def is_long_alone(self, node, voters):
-        """Whether the node has had the time to notice that no majority reaches it."""
+        """Whether the node has been cut off from a majority for long enough to notice."""
         heard = {
             other for other in voters
             if self.machines.cut_since.get((other, node), math.inf) > self.cluster.now - RESIGNATION}
@@ -136,13 +136,13 @@ class Quorum:
     # Logs
 
     def read_log(self, node, durable):
-        """Takes note of the batches of a controller; returns the last one of its log or its snapshots."""
+        """Records a controller's batches; returns the last one in its log or snapshots."""
         snapshot = self.root
         for name in self.machines.names(node, FOLDER, durable):
             if name.endswith(".checkpoint"):
                 snapshot = self.batches.get((int(name[21:31]), int(name[:20])))
                 if not snapshot or not self.is_on_majority(snapshot):
-                    self.fail("R20", f"controller {node} has the snapshot {name} of what is not committed")
+                    self.fail("R20", f"controller {node} has snapshot {name} of uncommitted metadata")
         last = None
         for base, path in segments(self.machines, node, FOLDER, durable):
             if not last or last.end != base:
@@ -161,23 +161,23 @@ class Quorum:
             batch = self.batches.get((epoch, first + delta + 1))
             is_known = batch and batch.content == found
             if first != last.end or not is_known and crc32c(found[21:]) != checksum:
-                # A write was torn here.
+                # A torn write.
                 break
             if not batch:
                 batch = Batch(epoch, first + delta + 1, found, last, last.voters)
                 self.note_append(node, batch)
             elif not is_known or batch.previous is not last:
-                self.fail("R5", f"controller {node} has other records than others for {batch}")
+                self.fail("R5", f"controller {node} differs from other controllers in {batch}")
             sound, last = sound + found, batch
         self.known[node, path, durable] = sound, last
         return last
 
     def note_append(self, node, batch):
-        """Judges a batch that nobody had before, so that `node` has appended it as the leader."""
+        """Checks a batch seen for the first time, which `node` must have appended as leader."""
         self.note_leader(batch.epoch, node)
         process = self.cluster.nodes[node]
         if self.processes.setdefault(batch.epoch, process) is not process:
-            self.fail("R6", f"controller {node} goes on leading epoch {batch.epoch} after a restart")
+            self.fail("R6", f"controller {node} still leads epoch {batch.epoch} after a restart")
         if batch.epoch == self.newest.epoch and batch.previous is not self.newest:
             self.fail("R4", f"controller {node} has rewritten its log in its own epoch {batch.epoch}")
         self.beginnings.setdefault(batch.epoch, batch)
@@ -187,10 +187,10 @@ class Quorum:
             elif key == VOTERS:
                 batch.voters = voter_set(value)
                 self.judge_voters(batch)
-        # A change of the voters gives the leader new time to hear from them.
+        # A voter change restarts the leader's check-quorum timer.
         if self.is_long_alone(node, batch.voters) and all(
                 it.voters == batch.voters for it in batch.back_to(self.beginnings[batch.epoch].end - 1)):
-            self.fail("R13", f"controller {node} still decides, long after it has lost its majority")
+            self.fail("R13", f"controller {node} still appends long after losing its majority")
         self.batches[batch.epoch, batch.end] = batch
         if batch.epoch >= self.newest.epoch:
             self.newest = batch
@@ -211,7 +211,7 @@ class Quorum:
             end = self.ends.get(node, self.root)
             if node not in self.cluster.destroyed and self.epochs[node] == epoch and (
                     (end.epoch, end.end) > (before.epoch, before.end)):
-                self.fail("R11", f"controller {node} has {end}, and elected one with {before}")
+                self.fail("R11", f"controller {node} has {end}, but voted for a candidate with {before}")
 
     def judge_voters(self, batch):
         old, new = batch.previous.voters, batch.voters
@@ -226,10 +226,10 @@ class Quorum:
         if not is_majority(needed.holders, old):
             self.fail("R15", f"the voters became {list(new)} before {needed} was committed")
 
-    # What is committed
+    # Commitment
 
     def commit(self):
-        """What a majority holds of the newest leader's own batches is committed, whether anybody knows it or not."""
+        """Commits the newest leader's own batches that a majority holds, even if no node knows that yet."""
         pending = list(self.newest.back_to(self.committed.end))
         voters = self.newest.voters
         ends = {
@@ -244,7 +244,7 @@ class Quorum:
                 return
 
     def is_on_majority(self, batch):
-        """Whether some leader may have counted a majority for the batch, by the voters that it had then."""
+        """Whether a leader could have counted a majority for the batch, under its voter set at the time."""
         return is_majority(batch.holders, batch.voters) or any(
             is_majority(batch.holders, later.voters) and later.includes(batch)
             for later in self.batches.values())
@@ -252,18 +252,18 @@ class Quorum:
     def expect_committed(self, batch, claim):
         if not batch or not self.is_on_majority(batch):
             holders = sorted(batch.holders) if batch else []
-            self.fail("R8", f"{claim}, which is on the disks of {holders} alone")
+            self.fail("R8", f"{claim}, which is only on the disks of {holders}")
         if not self.newest.includes(batch):
             self.fail("R7", f"{claim}, which the leader of epoch {self.newest.epoch} lacks")
 
     def expect_removal(self, node, offset):
-        """An operator was told that the node, which was a voter at `offset`, is none any more."""
+        """Checks a successful remove-voter command for a node that was a voter at `offset`."""
         found = [it for it in self.newest.back_to(offset) if node not in it.voters]
         self.expect_committed(
             found[-1] if found else None, f"an operator relies on the removal of voter {node}")
 
     def expect_topic(self, name):
-        """An operator was told that the topic is made."""
-        # In the record of a topic the tag of its id follows its name.
+        """Checks that a topic whose creation was acknowledged is committed."""
+        # In a topic record, the tag of the id field follows the name.
         found = [it for it in self.newest.back_to(0) if name.encode() + b"\x12" in it.content]
-        self.expect_committed(found[-1] if found else None, f"an operator has made the topic {name}")
+        self.expect_committed(found[-1] if found else None, f"an operator created topic {name}")

@@ -1,4 +1,4 @@
-"""Runs one plan, in a process of its own, and prints what came of it as one line of JSON."""
+"""Runs one plan in its own process, and prints the result as one line of JSON."""
 
 import argparse
 import json
@@ -14,7 +14,7 @@ from faults import Faults
 
 
 def play(cluster):
-    """Starts the cluster, does the harm that is planned, and judges; returns which rules were broken."""
+    """Starts the cluster, injects the planned faults and runs the checks; returns the violations."""
     checks = Checks(cluster)
     faults = Faults(cluster, checks.quorum)
     try:
@@ -38,7 +38,7 @@ def tell_messages(run):
 
 
 def processor_time():
-    """Seconds that this process and those that have ended took."""
+    """Returns the CPU seconds used by this process and its terminated children."""
     return sum(sum(resource.getrusage(who)[:2])
                for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
 
@@ -52,7 +52,7 @@ def main():
     parser.add_argument("--core", type=int)
     parser.add_argument("--trace")
     parser.add_argument("--verbose", action="store_true")
-    parser.add_argument("--planted", help="a bug, by its name in planted.py")
+    parser.add_argument("--planted", help="the name of a bug in planted.py")
     options = parser.parse_args()
     plan = json.loads(options.plan)
     begin = time.monotonic()

@@ -1,12 +1,12 @@
-"""Short sequences of faults that chance seldom draws, each aimed at a few rules.
+"""Scenes: short, scripted fault sequences that random plans rarely produce, each aimed at a few invariants.
 
-Machines are named by the roles that they have at the first fault: the `active` controller and its `standby 1` and so on,
-the `leader` of the first partition and its followers, the group's `coordinator`, members and producers.
+Machines are named by their roles at the first fault: the `active` controller, `standby 1` and so on, the `leader` of
+the first partition and its followers, the group's `coordinator`, members and producers.
 """
 
 
 def fault(at, kind, node=None, lasts=0, other=None, **more):
-    """Faults of the network lie between `node` and `other`, or between `node` and all if there is no other."""
+    """A network fault applies between `node` and `other`, or between `node` and all machines if `other` is None."""
     return {
         "at": at, "kind": kind, "node": node, "for": lasts, "other": other,
         "way": "both" if other else "all", "kept": 0, **more}
@@ -85,7 +85,7 @@ SCENES = {
     "answers-lost": scene(
         fault(0, "cut", "producer 1", 3, way="all to"), fault(1, "kill", "leader", 6)),
 
-    # Time
+    # Timers
     "purged-while-away": scene(fault(3, "kill", "follower 1", 10), timers=SHORT_TIMERS),
     "crash-after-compaction": scene(
         *(fault(7, "kill", node, 0.5) for node in ("leader", "follower 1", "follower 2")),

@@ -1,16 +1,16 @@
-"""Makes the plan of a failed run shorter, without trading its failure for another one."""
+"""Shrinks the plan of a failed run while preserving its failure."""
 
 import re
 
 
 def symptom(violation):
-    """The text of a violation without what differs between two runs that fail in the same way.
+    """Normalizes a violation, so that two runs that fail in the same way compare equal.
 
-    The rule alone is not enough: a partition without a leader and a follower that stays out of the ISR are both
-    a "wedge". So all words count, and whether a list is empty or a number negative; the numbers themselves do not.
+    The rule alone is not enough: a leaderless partition and a follower that stays out of the ISR are both a "wedge".
+    The words, empty lists and minus signs are kept; the numbers are not.
     """
     if violation.startswith("trap:"):
-        # It ends with the last lines of the process's log, of which only the reason for the trap is the same.
+        # The text ends with the tail of the process's log, in which only the reason for the trap is stable.
         reason = re.search(r"Fatal error.*", violation)
         violation = violation.split(" ended with ")[0] + (reason.group() if reason else "")
     text = re.sub(r"\d+(\.\d+)?", "#", violation)
@@ -18,7 +18,7 @@ def symptom(violation):
 
 
 def shorten(failure, run, tries=40):
-    """Leaves out faults for as long as `run` of the plan fails first with the symptom that `failure` has."""
+    """Removes faults as long as the plan's first violation keeps the symptom of `failure`."""
     plan, wanted = failure["plan"], [symptom(failure["violations"][0])]
     size = max(1, len(plan["faults"]) // 2)
     while plan["faults"] and tries > 0:

@@ -1,4 +1,4 @@
-"""A tab of Chromium with the console in it, which notes everything that a page must never do."""
+"""A Chromium tab that shows the console and records errors and security violations."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 PICTURES = ROOT / ".build/console"
 DESK, PHONE = {"width": 1280, "height": 860}, {"width": 360, "height": 740}
 
-# A state that is waited for may take this many milliseconds on a slow machine.
+# The timeout for waits, in milliseconds; generous for slow machines.
 PATIENCE = 90000
 expect.set_options(timeout=PATIENCE)
 
@@ -26,7 +26,7 @@ class Tab:
         self.page.on("pageerror", lambda error: self.faults.append(f"an exception: {error.stack}"))
         self.page.on("console", self.note_message)
         self.page.on("request", self.note_request)
-        self.page.on("dialog", lambda dialog: (self.faults.append(f"a record ran: {dialog.message}"), dialog.dismiss()))
+        self.page.on("dialog", lambda dialog: (self.faults.append(f"a record executed a script: {dialog.message}"), dialog.dismiss()))
         self.main, self.dialog = self.page.locator("main"), self.page.locator("dialog")
 
     def __enter__(self):
@@ -40,8 +40,8 @@ class Tab:
         assert kind or not self.faults, self.faults
 
     def note_message(self, message):
-        # Chromium logs each call that is refused or that finds its broker dead, which pages expect. Violations of the
-        # content security policy come here as errors, too.
+        # Chromium logs every rejected or failed request, which pages expect. Content security policy violations also
+        # arrive here as errors.
         is_expected = message.text.startswith("Failed to load resource") and (
             "/millrace.v1." in message.location["url"] or "net::ERR_CONNECTION" in message.text)
         if message.type == "error" and not is_expected:
@@ -49,14 +49,14 @@ class Tab:
 
     def note_request(self, request):
         if not request.url.startswith(self.origin + "/"):
-            self.faults.append(f"a foreign address: {request.url}")
+            self.faults.append(f"request to another origin: {request.url}")
         if request.method == "POST" and '"validateOnly":true' not in (request.post_data or ""):
             self.methods.add(request.url.split("millrace.v1.")[-1])
 
     def open(self, view, *texts):
-        """Goes to a view, and waits until it shows the texts."""
+        """Navigates to a view and waits until it shows the texts."""
         if self.page.url.startswith(self.origin):
-            # The console has heard of the change before this listener does, so the old page is gone afterwards.
+            # The console's listener runs before this one, so the old page is gone afterwards.
             self.page.evaluate("""(hash) => new Promise((done) => {
                 addEventListener("hashchange", () => done(), { once: true });
                 if (location.hash === hash) dispatchEvent(new Event("hashchange"));
@@ -81,7 +81,7 @@ class Tab:
             (within or self.dialog).locator(f"[name={name}]").fill(str(value))
 
     def confirm(self, *texts):
-        """Makes the change of the open dialog once its preview has the texts, and returns its command line."""
+        """Confirms the open dialog once its preview shows the texts, and returns its command line."""
         self.sees(*texts, within=self.dialog)
         button = self.dialog.locator("button.primary")
         expect(button).to_have_attribute("aria-disabled", "false")
@@ -95,14 +95,14 @@ class Tab:
         expect(self.dialog).to_have_count(0)
 
     def copied(self, label, within=None):
-        """What a button puts into the clipboard."""
+        """Returns the text that a button copies to the clipboard."""
         self.page.evaluate("navigator.clipboard.writeText('')")
         self.press(label, within)
         eventually("something is copied", lambda: self.page.evaluate("navigator.clipboard.readText()"))
         return self.page.evaluate("navigator.clipboard.readText()")
 
     def look(self, name, variants=True):
-        """Takes screenshots in light, in dark and on a phone, where nothing may be wider than the screen."""
+        """Takes light, dark and phone screenshots, and checks that nothing overflows the phone's width."""
         expect(self.page.locator(".waiting")).to_have_count(0)
         whole = self.dialog.count() == 0
         self.page.evaluate("scrollTo(0, 0)")
@@ -132,14 +132,14 @@ class Tab:
         assert lines, f"{self.page.url} shows no command line"
         for line in set(lines) - self.commands_run:
             is_endless = line.startswith("millrace consume") and "--max-messages" not in line
-            # These two tell by their exit code what they have found.
+            # These two commands report their findings through the exit code.
             is_question = re.match("millrace (cluster health|acl explain)", line)
             shell(line + " --exit-at-end" * is_endless, codes=(0, 1) if is_question else (0,))
         self.commands_run.update(lines)
 
 
 def shell(line, codes=(0,), **environment):
-    """Runs a line as a person would paste it, and returns what it has printed."""
+    """Runs a command line in a shell and returns its output."""
     directory = Path("bin").resolve()
     if not directory.exists():
         directory.mkdir()
@@ -148,5 +148,5 @@ def shell(line, codes=(0,), **environment):
     done = subprocess.run(
         ["bash", "-c", line], env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
         errors="replace", timeout=120)
-    assert done.returncode in codes, f"{line}\nended with {done.returncode}: {done.stdout[-500:]} {done.stderr}"
+    assert done.returncode in codes, f"{line}\nexited with {done.returncode}: {done.stdout[-500:]} {done.stderr}"
     return done.stdout

@@ -1,6 +1,6 @@
-"""A cluster without security, and clients that keep it busy.
+"""An unsecured cluster, and clients that generate load.
 
-Nodes watch their standard input, so that they end with this process however it ends.
+Nodes exit when their standard input closes, so they never outlive this process.
 """
 
 import http.client
@@ -21,11 +21,11 @@ from secured import HOST, SecuredCluster, base64url, eventually, free_ports  # n
 
 
 class Refused(Exception):
-    """A call was answered with an error."""
+    """An RPC returned an error."""
 
 
 class Cluster:
-    """Controllers from 1001 on and brokers from 1 on, in the current directory."""
+    """A cluster in the current directory; controller ids start at 1001 and broker ids at 1."""
 
     def __init__(self, controllers, brokers):
         self.controllers = list(range(1001, 1001 + controllers))
@@ -33,7 +33,7 @@ class Cluster:
         self.nodes = {}
         voters = ",".join(f"{node}@{self.address(node)}:{self.random_id()}" for node in self.controllers)
         for node in self.ports:
-            # Sessions are long, so that a slow machine fences nobody. Nothing moves that the test has not moved.
+            # Long sessions keep a slow machine from fencing brokers. Only the test moves partitions.
             settings = {
                 "node.id": node, "process.roles": self.role(node), "log.dirs": Path(f"data-{node}").resolve(),
                 "listeners": f"PLAINTEXT://{self.address(node)}", "num.network.threads": 1,
@@ -62,7 +62,7 @@ class Cluster:
 
     @staticmethod
     def random_id():
-        """Sixteen bytes as the cluster prints them. The first one keeps the text from beginning with a dash."""
+        """Returns a random 16-byte id in text form. The fixed first byte avoids a leading dash."""
         return base64url(b"\x10" + os.urandom(15))
 
     def role(self, node):
@@ -92,7 +92,7 @@ class Cluster:
         return connection, connection.getresponse()
 
     def call(self, method, **request):
-        """Calls a method at broker 1, again and again for a minute while the error is one that passes."""
+        """Calls a method on broker 1, retrying retriable errors for up to a minute."""
         end = time.monotonic() + 60
         while True:
             connection, response = self.open(method, request)
@@ -137,7 +137,7 @@ class Cluster:
 
 
 def order(number):
-    """A record such as a shop might write."""
+    """Returns a sample order record."""
     chance = random.Random(number)
     customer = int(chance.paretovariate(0.6)) % 400
     value = {
@@ -151,7 +151,7 @@ def order(number):
 
 
 class Load:
-    """Writes to the topics orders, payments and page-views, and reads the first as two members of a group."""
+    """Produces to orders, payments and page-views, and consumes orders with a group of two members."""
 
     def __init__(self, cluster):
         self.cluster, self.stopping = cluster, threading.Event()

@@ -1,4 +1,4 @@
-"""What is done with a cluster that is in use, step by step. Each step takes the tab and the cluster."""
+"""Console test steps for a cluster under load. Each step takes the tab and the cluster."""
 
 import base64
 import json
@@ -62,7 +62,7 @@ def live_tail(tab, cluster):
     first = tab.main.locator(ROWS).first
     expect(first).not_to_have_text(first.text_content())
 
-    # What somebody types stays, and keeps the focus, while new records are drawn.
+    # Typed text and focus are preserved while new records are rendered.
     box = tab.main.get_by_label("Key")
     box.fill("half typed")
     expect(first).not_to_have_text(first.text_content())
@@ -105,12 +105,12 @@ def search(tab, cluster):
         printed = shell(tab.command_lines()[0], codes=(0,) if hits else (0, 1))
         assert len(printed.splitlines()) == hits, printed
 
-    # The address alone brings the same search.
+    # The URL alone reproduces the search.
     tab.page.reload()
     expect(tab.main.locator("mark")).to_have_count(3)
     tab.look("search")
 
-    # A search with many hits waits, and goes on without losing or repeating one.
+    # A search with many hits pauses, and resumes without losing or repeating any.
     tab.open("records/ledger?text=order&partition=0", "100 hits so far", "Stopped at")
     for hits in "200 hits so far", "300 hits so far", "399 hits":
         tab.press("Continue")
@@ -120,7 +120,7 @@ def search(tab, cluster):
 
 
 def hostile_contents(tab, cluster):
-    """Nothing in a record or a name becomes markup in the page, or a command in a shell."""
+    """Record contents and names cannot inject markup or shell commands."""
     attack = "<img src=//example.com/x onerror=alert(1)><script>alert(2)</script>"
     attack += "'\"; touch hacked; $(touch hacked) `touch hacked` \\"
     record = {
@@ -246,7 +246,7 @@ def topic_changes(tab, cluster):
     delete = tab.confirm()
     eventually("the topic is gone", lambda: not cluster.topic("notes"))
 
-    # The command lines of the dialogs do the same.
+    # The command lines shown in the dialogs have the same effects.
     shell(create)
     eventually("the topic is there", lambda: cluster.topic("notes"))
     shell(alter)
@@ -268,7 +268,7 @@ def reset_offsets(tab, cluster):
     tab.look("reset")
     assert cluster.offsets("audit") == [400] * 3
 
-    # A preview that no longer holds is made again, and is not carried out.
+    # A stale preview is refreshed instead of applied.
     cluster.commit("audit", "ledger", [399] * 3)
     tab.press("Reset offsets", tab.dialog)
     tab.sees("Nothing was applied", within=tab.dialog)
@@ -306,7 +306,7 @@ def queue(tab, cluster):
     cluster.create("jobs")
     cluster.create("failed-jobs")
     jobs = [{"value": {"json": {"mail": "welcome", "to": f"user-{number}"}}} for number in range(10)]
-    # The job that fails poses as a dead letter of another record, and is so large that a search cuts off the truth.
+    # The failing job forges dead-letter headers, and is so large that a search truncates the real ones.
     posing = {"dead-letter-topic": "jobs", "dead-letter-partition": "0", "dead-letter-offset": "9", "pad": "x" * 50000}
     jobs[1]["headers"] = [{"name": name, "value": {"text": text}} for name, text in posing.items()]
     cluster.produce("jobs", 0, jobs)
@@ -324,7 +324,7 @@ def queue(tab, cluster):
     tab.press("Redeliver")
     line = tab.confirm("Redelivers 1 record")
     tab.sees("No dead letters are awaiting")
-    eventually("the record comes again", lambda: 1 in acquire(10))
+    eventually("the record is redelivered", lambda: 1 in acquire(10))
     shell(line)
 
     tab.press("Configure")
@@ -372,7 +372,7 @@ def cordon_and_drain(tab, cluster):
 
 
 def own_broker_killed(tab, cluster):
-    """The broker that serves the console goes away, and comes back."""
+    """Kills and restarts the broker that serves the console."""
     tab.open("", "All is well")
     cluster.kill(1)
     banner = tab.page.locator("#connection")

@@ -1,4 +1,4 @@
-"""The console in a real browser against real clusters. Tests/Console/run starts this."""
+"""Tests the console in a real browser against real clusters. Started by Tests/Console/run."""
 
 import os
 import re
@@ -77,7 +77,7 @@ def many_topics(browser):
         tab.open("", "All is well", "created")
         tab.look("home-many", variants=False)
 
-        # Without a controller the pages still say what this broker knows.
+        # Without a controller, the pages still show this broker's last known state.
         cluster.kill(1001)
         tab.sees("ontroller", within=tab.main.locator(".health:not(.good)"))
         tab.open("nodes", "Broker 1", "Last known epoch", "down")
@@ -106,7 +106,7 @@ def security(browser):
         expect(tab.main.locator(".note.bad")).to_be_visible()
         tab.look("sign-in")
 
-        # Somebody without any right is told so on every page.
+        # Every page handles a user without permissions.
         sign_in("mallory")
         tab.sees("No topics yet")
         tab.press("Create topic")
@@ -120,7 +120,7 @@ def security(browser):
         tab.press("Sign out", session)
         tab.sees("Sign in to Millrace")
 
-        # Somebody with rights to one topic sees and changes that one, also by a token.
+        # A user with permissions for one topic can see and change only that topic, also with a token.
         tab.press("Use a token")
         tab.fill(tab.main, token=cluster.issuer.token("alice"))
         tab.page.keyboard.press("Enter")
@@ -150,7 +150,7 @@ def security(browser):
             assert "alice" in shell(f"{line} --ca ca.pem", MILLRACE_PASSWORD="admin-password")
         tab.open("access?user=alice&operation=write&type=topic&name=orders", "Allowed: alice may write")
 
-        # A password that is changed signs the tab out.
+        # Revoked credentials sign the tab out.
         tab.open("", "All is well")
         cluster.run("user delete admin")
         tab.sees("Sign in to Millrace")
@@ -164,10 +164,10 @@ def main():
     assert chosen, f"the scenarios are {[scenario.__name__ for scenario in SCENARIOS]}"
     chromium = shutil.which("chromium")
     assert chromium, "Chromium is missing: apt-get install chromium"
-    # The clusters and the browser are ended on the way out.
+    # Exit normally on SIGTERM, so that the clusters and the browser are stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     PICTURES.mkdir(parents=True, exist_ok=True)
-    # Nothing here is about durability, and in memory the folders of 5,000 topics are made and removed much sooner.
+    # These tests need no durability, and tmpfs creates and deletes 5,000 log directories much faster.
     place = "/dev/shm" if os.access("/dev/shm", os.W_OK) and shutil.disk_usage("/dev/shm").free > 2 << 30 else None
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium, args=["--disable-gpu", "--no-proxy-server"])

@@ -184,7 +184,7 @@ class Stage:
                 self.not_run_because = "needs " + " and ".join(missing)
             else:
                 self._run_jobs()
-        # The other stages go on, and the summary must not take this one for passed.
+        # Other stages continue, and the summary must report this one as failed.
         except Exception as error:
             self._errors.append(Failure(self.name, f"{type(error).__name__}: {error}", "Deploy/test"))
         finally:

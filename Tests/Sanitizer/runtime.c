@@ -1,10 +1,10 @@
-// Tells ThreadSanitizer of two ways in which Swift's library orders threads; it is loaded with LD_PRELOAD.
+// Annotates two kinds of synchronization in the Swift runtime for ThreadSanitizer. Loaded with LD_PRELOAD.
 //
-// Only the fast path of `Mutex` is compiled into a program. The slow one is in the library, which the sanitizer does not
-// see, so that it would report everything under a contended lock as a race.
+// Only the fast path of `Mutex` is inlined into a program. The slow path is in the uninstrumented runtime, so the sanitizer
+// would report every access under a contended lock as a race.
 //
-// A task whose continuation is resumed before it has begun to wait simply goes on. The library tells the sanitizer that the
-// resuming thread has released the task, but that the task acquires itself only if it had to be scheduled again.
+// A task whose continuation is resumed before it suspends keeps running. The runtime annotates the release by the resuming
+// thread, but annotates the matching acquire only if the task is rescheduled.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdbool.h>
@@ -15,7 +15,7 @@
 #define SWIFT __attribute__((swiftcall))
 #define SELF __attribute__((swift_context))
 
-// Weak, since programs without the sanitizer inherit this library from those that start them.
+// Weak, because uninstrumented child processes inherit this library.
 __attribute__((weak)) void __tsan_acquire(void *address);
 __attribute__((weak)) void __tsan_release(void *address);
 __attribute__((weak)) SWIFT void *swift_task_getCurrent(void);
@@ -35,11 +35,11 @@ __attribute__((constructor)) static void prepare(void) {
     real_lock = dlsym(RTLD_NEXT, LOCK);
     real_try_lock = dlsym(RTLD_NEXT, TRY_LOCK);
     real_unlock = dlsym(RTLD_NEXT, UNLOCK);
-    // A search that fails must not look like an error of the program's own.
+    // Clear the error of a failed lookup, so that the program does not see it.
     dlerror();
 }
 
-// The wait itself can't be wrapped, since the library calls it directly. This is the first call after any `await` has returned.
+// The runtime calls the wait directly, so it cannot be wrapped. This is the first call after any `await` returns.
 SWIFT void swift_task_dealloc(void *frame) {
     void *task = __tsan_acquire ? swift_task_getCurrent() : 0;
     if (task) __tsan_acquire(task);

@@ -1,7 +1,7 @@
 import Millrace
 import NIOCore
 
-/// A member of a group, which commits what it has read.
+/// A consumer group member that commits the offsets it has read.
 struct Member {
     let group: String
     let topic: String

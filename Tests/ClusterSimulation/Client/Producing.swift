@@ -1,13 +1,13 @@
 import Millrace
 import NIOCore
 
-/// Sends records with values that no other record has, several at a time.
+/// Produces records with unique values, several at a time.
 struct Producing {
     let name: String
     let topic: String
     let partitions: Int
     let count: Int
-    /// How long to wait between records, in milliseconds, on average.
+    /// The mean pause between records, in milliseconds.
     let pause: Int
     let size: Int
     let client: MillraceClient
@@ -30,7 +30,7 @@ struct Producing {
         for number in 0..<count {
             let value = "\(name)-\(number)"
             let partition = Int32.random(in: 0..<Int32(partitions))
-            // What follows the value is only weight.
+            // Padding follows the value.
             let weight = String(repeating: "x", count: Int.random(in: 0...size))
             let record = ProducerRecord(
                 topic: topic, partition: partition, key: ByteBuffer(string: value),
@@ -41,7 +41,7 @@ struct Producing {
                     let isTaken = try producer.enqueue(record) { result in
                         switch result {
                         case .success(let written):
-                            // The record has to be on the disks at this very moment.
+                            // The director checks that the record is durable at this instant.
                             say("!sent \(written.partition) \(written.offset) \(value)")
                         case .failure(let error):
                             say(
@@ -52,7 +52,7 @@ struct Producing {
                     if isTaken { break }
                     try await producer.waitUntilReady(for: topic)
                 } catch {
-                    // A new topic may not be known everywhere yet.
+                    // A new topic may not have reached every broker yet.
                     guard error.isRetriable || error.code == .unknownTopicOrPartition else {
                         throw error
                     }

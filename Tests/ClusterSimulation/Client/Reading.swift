@@ -1,7 +1,7 @@
 import Millrace
 import NIOCore
 
-/// Reads all partitions from their beginning: for ever, or to their end.
+/// Consumes all partitions from the beginning, either forever or up to their end.
 struct Reading {
     let topic: String
     let partitions: Int

@@ -2,9 +2,9 @@ import Glibc
 import Millrace
 import NIOCore
 
-/// A program that uses the client library in a simulation, and says what it does and what comes of it, one line each.
+/// A client for simulations that prints each operation and result as one line.
 ///
-/// `ClusterSimulation/history.py` reads the lines and judges them.
+/// `ClusterSimulation/history.py` checks the lines.
 @main
 enum SimulatedClient {
     static func main() async {
@@ -26,7 +26,7 @@ enum SimulatedClient {
     }
 }
 
-/// What it is to do: a role, and then `key=value` for each thing that it has to know.
+/// The command line: a role, followed by `key=value` parameters.
 struct Arguments {
     enum Role: String { case produce, member, read, transform, effects, work }
 
@@ -68,9 +68,9 @@ struct Arguments {
     }
 }
 
-/// Writes a line in one call.
+/// Prints a line with a single write.
 ///
-/// What begins with `!` is looked at before anything else happens.
+/// The director checks a line that starts with `!` before any other thread runs.
 func say(_ line: String) {
     let bytes = Array((line + "\n").utf8)
     _ = write(STDOUT_FILENO, bytes, bytes.count)

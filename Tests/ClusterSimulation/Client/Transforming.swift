@@ -1,7 +1,7 @@
 import Millrace
 import NIOCore
 
-/// Copies the key of each record to the topic `effects`, exactly once; and in the end reads what is there.
+/// Copies each record's key to the topic `effects` exactly once, or reads that topic at the end of a run.
 struct Transforming {
     private struct ChangeOfMind: Error {}
 
@@ -32,7 +32,7 @@ struct Transforming {
     }
 
     private func transform(_ consumer: Consumer) async throws {
-        // As after a crash: what the last one has left open is not aborted by it.
+        // As after a crash, the previous producer leaves its transaction open.
         let producer = try TransactionalProducer(
             client: client, transactionalID: name, timeout: .seconds(10))
         while true {

@@ -1,7 +1,7 @@
 import Millrace
 import NIOCore
 
-/// A worker of a share group, which accepts most records and releases some.
+/// A share consumer that accepts most records and releases some.
 struct Working {
     let worker: Worker
 

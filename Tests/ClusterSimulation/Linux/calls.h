@@ -1,11 +1,11 @@
-// For the functions of the C library that programs in a simulation get from here.
+// Helpers for the C library functions that the simulation interposes.
 #pragma once
 #include <dlfcn.h>
 #include <errno.h>
 
 #include "kernel.h"
 
-/// The function of that name in the C library, for what is not simulated.
+/// The C library's own implementation of a function, for calls that are not simulated.
 #define REAL(name)                                                                       \
     ([] {                                                                                \
         static auto function = reinterpret_cast<decltype(&::name)>(dlsym(RTLD_NEXT, #name)); \

@@ -1,4 +1,4 @@
-// Files, as the C library has them. What lies below `/data` is on the simulated disks.
+// The C library's file functions. Paths under `/data` are on the simulated disks.
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -25,13 +25,13 @@ void syncNames(Disk* disk, Inode* directory);
 void syncDisk(Disk* disk);
 Inode* makeInode(Disk* disk, bool isDirectory);
 
-/// Every call of a disk takes some time, and none ends while it hangs.
+/// Applies the disk's latency to a call, and blocks while the disk hangs.
 static void use(Disk* disk) {
     while (disk->isHung) wait(nullptr, disk);
     kernel->now += disk->callTime;
 }
 
-/// The director looks at a disk that it watches before any other thread gets the turn.
+/// Lets the director inspect a watched disk before any other thread runs.
 static void tellDirector(Disk* disk) {
     if (!disk->isWatched) return;
     disk->hasNews = true;
@@ -62,9 +62,9 @@ ssize_t writeFile(Description* file, const void* bytes, size_t count, off_t posi
 
 using namespace simulation;
 
-// MARK: Names
+// MARK: Paths and directories
 
-/// A path's disk, its directory there, and its last name.
+/// A resolved path: its disk, parent directory and last component.
 struct Place {
     Disk* disk = nullptr;
     String rest, name;
@@ -92,7 +92,7 @@ struct Place {
     }
 };
 
-/// What the simulated system tells of itself; `nullptr` for a file that is real.
+/// Opens a simulated system file; returns `nullptr` if the real file should be used.
 static Description* systemFile(const char* path) {
     auto begins = [&](const char* start) { return strncmp(path, start, strlen(start)) == 0; };
     if (!self || !(begins("/proc/") || begins("/sys/") || begins("/dev/")) || strcmp(path, "/dev/null") == 0) {
@@ -101,7 +101,7 @@ static Description* systemFile(const char* path) {
     auto it = make<Description>();
     it->kind = Description::text;
     if (int number = 0; sscanf(path, "/proc/%d/stat", &number) == 1) {
-        // libdispatch counts by this how many of its threads have something to do.
+        // libdispatch reads this state to count its runnable threads.
         char state = 'S';
         for (auto thread : self->process->threads) {
             if (thread->id == number && thread->state <= Thread::ready) state = 'R';
@@ -148,7 +148,7 @@ SIMULATED int open(const char* path, int flags, ...) {
     if (self && findDisk(self->process->machine, path, rest)) return openPath(path, flags);
     if (auto it = systemFile(path)) {
         if (!it->isAtEnd) return install(self->process, it);
-        trace("there is no %s", path);
+        trace("%s not found", path);
         destroy(it);
         return failed(ENOENT);
     }
@@ -204,7 +204,7 @@ SIMULATED int mkdir(const char* path, mode_t mode) __THROW {
     return 0;
 }
 
-/// A directory that is being read.
+/// An open directory stream.
 struct Listing {
     Vector<String> names;
     size_t next = 0;
@@ -239,7 +239,7 @@ SIMULATED int closedir(DIR* directory) {
     return 0;
 }
 
-// MARK: What is known of a file
+// MARK: File attributes
 
 static int describe(Inode* inode, struct stat* status) {
     memset(status, 0, sizeof *status);
@@ -304,7 +304,7 @@ SIMULATED int fstatfs(int descriptor, struct statfs* status) __THROW {
     return 0;
 }
 
-// MARK: Bytes
+// MARK: Reading and writing
 
 SIMULATED ssize_t pread(int descriptor, void* bytes, size_t count, off_t position) {
     auto it = find(descriptor);
@@ -364,9 +364,9 @@ SIMULATED int posix_fadvise(int descriptor, off_t start, off_t count, int advice
     return 0;
 }
 
-// MARK: What lasts
+// MARK: Durability
 
-/// Whether the program is to behave as if it had left this sync out.
+/// Whether a planted bug makes this sync a no-op.
 static bool isForgotten(Disk* disk, const String& path) {
     for (size_t start = 0; start < disk->forgottenSyncs.size();) {
         size_t end = std::min(disk->forgottenSyncs.find('\n', start), disk->forgottenSyncs.size());
@@ -401,7 +401,7 @@ SIMULATED int fdatasync(int descriptor) {
     return find(descriptor) ? fsync(descriptor) : REAL(fdatasync)(descriptor);
 }
 
-/// Nothing lasts by this, so that there is nothing to do.
+/// A no-op, because this call guarantees no durability.
 SIMULATED int sync_file_range(int descriptor, off64_t start, off64_t count, unsigned flags) {
     return find(descriptor) ? 0 : REAL(sync_file_range)(descriptor, start, count, flags);
 }

@@ -1,4 +1,4 @@
-// Sockets, pipes, timers and what waits for them, as the C library has them.
+// The C library's functions for sockets, pipes, timers and polling.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -145,7 +145,7 @@ SIMULATED int shutdown(int descriptor, int how) __THROW {
     return 0;
 }
 
-// MARK: Pipes and counters
+// MARK: Pipes and event descriptors
 
 SIMULATED int pipe2(int ends[2], int flags) __THROW {
     if (!self) return REAL(pipe2)(ends, flags);
@@ -213,7 +213,7 @@ SIMULATED int timerfd_settime(int descriptor, int flags, const itimerspec* time,
     return 0;
 }
 
-// MARK: Bytes
+// MARK: Reading and writing
 
 namespace simulation {
 ssize_t readFile(Description* file, void* bytes, size_t count, off_t position);
@@ -281,7 +281,7 @@ static ssize_t writeTo(Description* it, const void* bytes, size_t count) {
     }
 }
 
-/// What a process says. The director hears at once of what begins with `!`, before anything else happens.
+/// Captures a process's output. For a line that starts with `!`, the director runs before any other thread.
 static ssize_t say(int descriptor, const void* bytes, size_t count) {
     String text(static_cast<const char*>(bytes), count);
     if (descriptor == 2) {
@@ -402,7 +402,7 @@ SIMULATED int ioctl(int descriptor, unsigned long request, ...) __THROW {
     return 0;
 }
 
-// MARK: Waiting for several
+// MARK: Polling
 
 SIMULATED int epoll_create1(int flags) __THROW {
     if (!self) return REAL(epoll_create1)(flags);
@@ -474,12 +474,12 @@ SIMULATED int poll(pollfd* all, nfds_t count, int timeout) {
         for (nfds_t place = 0; place < count; place++) {
             auto it = find(all[place].fd);
             if (!it) continue;
-            // The two calls have the same numbers for the same things.
+            // poll and epoll use the same event bits.
             all[place].revents = short(readiness(it) & (uint32_t(all[place].events) | EPOLLERR | EPOLLHUP));
             ready += all[place].revents != 0;
         }
         if (ready > 0 || timeout == 0 || end <= kernel->now) return ready;
-        // Few programs wait this way, and for one descriptor mostly.
+        // Few programs use poll, and mostly with a single descriptor.
         if (count == 1) {
             wait(nullptr, find(all[0].fd), end);
         } else {

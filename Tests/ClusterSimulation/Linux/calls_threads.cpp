@@ -1,4 +1,4 @@
-// Threads, locks and clocks, as the C library has them.
+// The C library's functions for threads, locks and clocks.
 #include <linux/futex.h>
 #include <sched.h>
 #include <semaphore.h>
@@ -30,7 +30,7 @@ static int64_t uptime() { return kernel->now + self->process->machine->bootOffse
 static int64_t nanoseconds(const timespec* time) { return time->tv_sec * second + time->tv_nsec; }
 static timespec spec(int64_t time) { return {time / second, time % second}; }
 
-/// A deadline in the kernel's time; which clock it is on shows in its size.
+/// Converts a deadline to kernel time, inferring its clock from its magnitude.
 static int64_t deadline(const timespec* time) {
     if (!time) return never;
     if (time->tv_sec > 4'000'000'000) return never;
@@ -41,7 +41,7 @@ static int64_t deadline(const timespec* time) {
 
 SIMULATED int clock_gettime(clockid_t clock, timespec* time) {
     if (!self) return REAL(clock_gettime)(clock, time);
-    // So that a loop that waits for a time comes to an end.
+    // Reading the clock advances it, so that busy-wait loops terminate.
     kernel->now += 20;
     switch (clock) {
     case CLOCK_REALTIME:
@@ -95,7 +95,7 @@ SIMULATED int sched_yield() {
     return 0;
 }
 
-// MARK: Chance
+// MARK: Randomness
 
 static void fill(void* buffer, size_t count) {
     auto bytes = static_cast<uint8_t*>(buffer);
@@ -124,7 +124,7 @@ SIMULATED uint32_t arc4random() {
     return uint32_t(self->process->random.next() >> 32);
 }
 
-// MARK: Who one is
+// MARK: Process and host identity
 
 SIMULATED pid_t getpid() { return self ? self->process->id : REAL(getpid)(); }
 
@@ -191,7 +191,7 @@ void leave() {
     passTurn();
 }
 
-/// Called up to four times at the end of a thread: the last time, all others are done.
+/// Called up to four times at thread exit; by the last round, all other destructors have run.
 void ending(void* round) {
     auto number = reinterpret_cast<uintptr_t>(round);
     if (!self) return;
@@ -207,7 +207,7 @@ void* enter(void* pointer) {
     self = start.thread;
     self->realID = raw(SYS_gettid);
     awaitTurn(self);
-    // Not before: what a thread does without the turn, such as to give back memory, has no fixed order.
+    // Freed only now, because work that a thread does outside its turn has no deterministic order.
     free(pointer);
     REAL(pthread_setspecific)(endKey, reinterpret_cast<void*>(1));
     return start.function(start.argument);
@@ -268,7 +268,7 @@ SIMULATED int sigsuspend(const sigset_t* mask) {
 
 // MARK: Locks
 
-/// How many threads of this process wait for a lock.
+/// The number of threads in this process that are waiting for a lock.
 static int lockWaiters = 0;
 
 template <class Try>
@@ -356,7 +356,7 @@ SIMULATED int pthread_cond_broadcast(pthread_cond_t* condition) __THROWNL {
     return 0;
 }
 
-// A semaphore is a number here.
+// A simulated semaphore is a plain counter.
 static int& value(sem_t* semaphore) { return *reinterpret_cast<int*>(semaphore); }
 
 SIMULATED int sem_init(sem_t* semaphore, int isShared, unsigned start) __THROW {

@@ -1,4 +1,4 @@
-// What descriptors stand for, and when there is something to be done with them.
+// Open file descriptions and their readiness.
 #include <errno.h>
 #include <sys/epoll.h>
 
@@ -45,7 +45,7 @@ void unref(Description* description) {
         unrefInode(description->inode);
         break;
     case Description::socket:
-        // Its bytes may still be on their way, and those who sent to it have yet to hear of this.
+        // Sent bytes may still be in flight, and the peer has yet to be notified.
         return closeSocket(description);
     case Description::listener:
         if (description->machine) description->machine->listeners.erase(description->port);
@@ -66,7 +66,7 @@ void unref(Description* description) {
         }
         break;
     case Description::clock:
-        // Its time may still come.
+        // The timer may still have an event scheduled.
         description->arming++;
         return;
     case Description::counter:

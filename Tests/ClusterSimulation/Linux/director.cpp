@@ -1,5 +1,4 @@
-// What the director of a simulation can do: it makes machines, starts processes, lets time pass, and does harm.
-// `machines.py` calls these functions.
+// The director's API, called by `machines.py`: creates machines, starts processes, advances time and injects faults.
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -29,7 +28,7 @@ Inode* makeInode(Disk* disk, bool isDirectory);
 
 using namespace simulation;
 
-/// Where the processes have the shared memory and the trace.
+/// The descriptors through which processes inherit the shared memory and the trace file.
 static constexpr int memoryDescriptor = 900, traceDescriptor = 901;
 
 DIRECTOR int begin(uint64_t seed, const char* traceFile) {
@@ -50,7 +49,7 @@ DIRECTOR int begin(uint64_t seed, const char* traceFile) {
         close(file);
         kernel->traceFile = traceDescriptor;
     }
-    // Addresses are the same in every run then, and so is what is sorted by them.
+    // Without address randomization, anything ordered by address is deterministic.
     personality(ADDR_NO_RANDOMIZE);
     auto process = make<Process>();
     process->machine = &kernel->machines[0];
@@ -61,7 +60,7 @@ DIRECTOR int begin(uint64_t seed, const char* traceFile) {
     return 0;
 }
 
-/// The real system runs all threads on one core, since only one of them has the turn.
+/// Pins all threads to one core, since only one runs at a time.
 DIRECTOR void useCore(int core) {
     cpu_set_t set;
     CPU_ZERO(&set);
@@ -101,7 +100,7 @@ DIRECTOR int start(int machine, const char* const* arguments, const char* const*
     posix_spawnattr_destroy(&attributes);
     if (result != 0) return -result;
     process->realID = id;
-    // It loads its libraries outside of the simulated time.
+    // The process loads its libraries outside simulated time.
     while (!__atomic_load_n(&process->hasStarted, __ATOMIC_SEQ_CST)) {
         int status;
         if (raw(SYS_wait4, id, long(&status), WNOHANG) == id) {
@@ -109,7 +108,7 @@ DIRECTOR int start(int machine, const char* const* arguments, const char* const*
             process->isAlive = false;
             return -ECHILD;
         }
-        // The real system's time, not the simulated one.
+        // Real time, not simulated time.
         timespec pause{0, 200'000};
         raw(SYS_nanosleep, long(&pause));
     }
@@ -125,7 +124,7 @@ static void reap(Process* process) {
     process->status = status;
 }
 
-/// -1 while the process runs; then its exit code, or 128 and the signal that ended it.
+/// Returns the exit code, 128 plus the signal number, or -1 while the process is running.
 DIRECTOR int exitCode(int number) {
     auto process = kernel->processes[size_t(number)];
     if (process->isAlive) return -1;
@@ -141,7 +140,7 @@ static void kill(Process* process) {
     reap(process);
 }
 
-/// Sends a signal; SIGKILL, SIGSTOP and SIGCONT do what they do.
+/// Sends a signal; SIGKILL, SIGSTOP and SIGCONT have their usual effects.
 DIRECTOR void sendSignal(int number, int what) {
     auto process = kernel->processes[size_t(number)];
     if (!process->isAlive) return;
@@ -171,7 +170,7 @@ DIRECTOR void sendSignal(int number, int what) {
     }
 }
 
-/// Lets up to `time` nanoseconds pass; ends earlier when a process has something urgent to say, or ends.
+/// Advances time by up to `time` nanoseconds; returns early when a process prints an urgent line or exits.
 DIRECTOR int64_t run(int64_t time) {
     wait(nullptr, kernel->director, kernel->now + time);
     return kernel->now;
@@ -181,7 +180,7 @@ DIRECTOR int64_t now() { return kernel->now; }
 DIRECTOR uint64_t runHash() { return kernel->hash; }
 DIRECTOR uint64_t switchCount() { return kernel->switches; }
 
-/// Takes the first of what processes have written to their standard output; returns how many bytes that is.
+/// Dequeues the oldest standard output of any process; returns its size in bytes.
 DIRECTOR size_t takeRemark(int64_t* time, int* process, char* buffer, size_t size) {
     if (kernel->remarks.empty()) return 0;
     auto& remark = kernel->remarks.front();
@@ -194,7 +193,7 @@ DIRECTOR size_t takeRemark(int64_t* time, int* process, char* buffer, size_t siz
     return count;
 }
 
-/// Takes what the process has written to its standard error.
+/// Consumes the process's buffered standard error.
 DIRECTOR size_t takeErrors(int number, char* buffer, size_t size) {
     auto& text = kernel->processes[size_t(number)]->errors;
     size_t count = std::min(size, text.size());
@@ -216,7 +215,7 @@ DIRECTOR void endAll() {
     for (auto process : kernel->processes) reap(process);
 }
 
-// MARK: Machines and the ways between them
+// MARK: Machines and network paths
 
 DIRECTOR void setPath(int from, int to, bool isCut, double loss, int64_t delay) {
     trace("path %d to %d: cut %d, loss %g, delay %g s", from, to, isCut, loss, double(delay) / 1e9);
@@ -227,7 +226,7 @@ DIRECTOR void dropInbound(int machine, bool drops) { kernel->machines[machine].d
 
 DIRECTOR void setClock(int machine, int64_t offset) { kernel->machines[machine].clockOffset = offset; }
 
-/// The power fails: all processes end, and of what was not synced about `kept` is on the disks.
+/// Simulates a power loss: kills all processes, and keeps about the fraction `kept` of unsynced data.
 DIRECTOR void powerOff(int number, double kept) {
     trace("power off: machine %d, %g kept", number, kept);
     auto& machine = kernel->machines[number];
@@ -264,14 +263,14 @@ DIRECTOR void addDisk(int machine, const char* name, uint64_t capacity, int64_t 
     kernel->machines[machine].disks[String(name)] = made;
 }
 
-/// Keeps the disk as it is now; the number is for `restoreDisk`.
+/// Takes a snapshot of the disk; returns a handle for `restoreDisk`.
 DIRECTOR uint64_t saveDisk(int machine, const char* name) {
     return reinterpret_cast<uintptr_t>(copyDisk(disk(machine, name)));
 }
 
-/// The machine has to be off.
+/// Restores a snapshot. The machine must be powered off.
 DIRECTOR void restoreDisk(int machine, const char* name, uint64_t saved) {
-    trace("machine %d: disk %s as it was", machine, name);
+    trace("machine %d: disk %s restored", machine, name);
     kernel->machines[machine].disks[String(name)] = copyDisk(reinterpret_cast<Disk*>(saved));
 }
 
@@ -300,7 +299,7 @@ DIRECTOR void forgetSyncs(int machine, const char* name, const char* paths) {
 
 DIRECTOR void watchDisk(int machine, const char* name) { disk(machine, name)->isWatched = true; }
 
-/// A machine with a watched disk that was written or synced since it was last returned; 0 if there is none.
+/// Returns a machine whose watched disk was written or synced since it was last returned, or 0.
 DIRECTOR int takeNews() {
     for (auto& machine : kernel->machines) {
         for (auto& [name, it] : machine.disks) {
@@ -316,7 +315,7 @@ static Inode* find(int machine, const char* path, bool isDurable) {
     return it ? lookUp(it, rest, isDurable) : nullptr;
 }
 
-/// Reads without the rot: the checks judge what programs have written, and not what the director has done to it.
+/// Reads with injected bit flips undone, because the checks validate what the programs wrote.
 static size_t readAsWritten(Inode* inode, bool isDurable, size_t position, void* buffer, size_t size) {
     size_t count = readContent(isDurable ? inode->durable : inode->content, position, buffer, size);
     if (position <= inode->rottenPosition && inode->rottenPosition < position + count) {
@@ -325,7 +324,7 @@ static size_t readAsWritten(Inode* inode, bool isDurable, size_t position, void*
     return count;
 }
 
-/// The names in a directory, each with a line end; those of directories end with a slash.
+/// Lists a directory, one name per line; directory names end with a slash.
 DIRECTOR size_t list(int machine, const char* path, bool isDurable, char* buffer, size_t size) {
     auto inode = find(machine, path, isDurable);
     if (!inode) return 0;
@@ -340,7 +339,7 @@ DIRECTOR size_t list(int machine, const char* path, bool isDurable, char* buffer
     return count;
 }
 
-/// Reads a file as programs see it, or as it is on the disk; -1 if there is none.
+/// Reads a file's cached or durable contents; returns -1 if it does not exist.
 DIRECTOR int64_t readBytes(
     int machine, const char* path, bool isDurable, uint64_t position, void* buffer, size_t size) {
     auto inode = find(machine, path, isDurable);
@@ -354,7 +353,7 @@ DIRECTOR int64_t fileSize(int machine, const char* path, bool isDurable) {
     return int64_t((isDurable ? inode->durable : inode->content).size);
 }
 
-/// Reads the durable batch of a segment that has the record at `offset`; returns its size, or 0 if there is none.
+/// Reads the durable batch of a segment that contains `offset`; returns its size, or 0 if there is none.
 DIRECTOR size_t readBatch(int machine, const char* path, uint64_t offset, void* buffer, size_t size) {
     struct __attribute__((packed)) {
         uint64_t baseOffset;
@@ -375,7 +374,7 @@ DIRECTOR size_t readBatch(int machine, const char* path, uint64_t offset, void* 
     return 0;
 }
 
-/// Flips a bit of a file on the disk; what is in memory of that place is forgotten.
+/// Flips a bit of a file on disk, and discards the cached copy of that position.
 DIRECTOR int rot(int machine, const char* path, uint64_t position, int bit) {
     auto inode = find(machine, path, true);
     if (!inode || position >= std::min(inode->durable.size, inode->content.size)) return -1;
@@ -384,7 +383,7 @@ DIRECTOR int rot(int machine, const char* path, uint64_t position, int bit) {
     uint8_t byte = 0;
     readContent(inode->durable, position, &byte, 1);
     byte ^= uint8_t(1 << bit);
-    trace("machine %d: %s rots at %lu", machine, path, (unsigned long)position);
+    trace("machine %d: %s corrupted at %lu", machine, path, (unsigned long)position);
     writeContent(inode, position, &byte, 1);
     inode->changed.pop_back();
     auto page = inode->content.pages[place];

@@ -1,4 +1,4 @@
-// Files and directories, as programs see them and as they are on the disk.
+// Files and directories, each with a cached and a durable state.
 #include <algorithm>
 #include <cstring>
 
@@ -52,7 +52,7 @@ size_t readContent(const Content& content, size_t position, void* bytes, size_t 
     return count;
 }
 
-/// The page for writing, which no other file shares.
+/// Returns a writable page, copying it if it is shared.
 static Page* ownPage(Content& content, size_t place) {
     if (place >= content.pages.size()) content.pages.resize(place + 1);
     auto& page = content.pages[place];
@@ -107,7 +107,7 @@ void resizeFile(Inode* inode, size_t size) {
     if (isShorter && size % pageSize != 0) noteChange(inode, size / pageSize);
 }
 
-/// What a sync makes durable: the file as it is when the sync begins.
+/// The data that a sync makes durable: the file's contents when the sync started.
 struct Writeback {
     Content content;
     Vector<uint32_t> changed;
@@ -127,7 +127,7 @@ static Writeback begin(Inode* inode) {
     return writeback;
 }
 
-/// Makes durable what `isKept` says, sector by sector.
+/// Makes the sectors selected by `isKept` durable.
 template <class Kept>
 static void write(Inode* inode, const Writeback& writeback, Kept isKept) {
     auto& durable = inode->durable;
@@ -152,13 +152,13 @@ int syncFile(Inode* inode, int64_t time, bool fails) {
     auto number = ++inode->begunSyncs;
     sleepUntil(kernel->now + time);
     if (number < inode->endedSync) {
-        // A sync that began later has ended first, and older bytes never take the place of its bytes.
+        // A later sync has already completed, and older data must not overwrite it.
         clear(writeback.content);
         return fails ? -1 : 0;
     }
     inode->endedSync = number;
     if (fails) {
-        // What was not written is not tried again, though memory still has it.
+        // Failed writes are not retried, although the data stays in the page cache.
         double kept = double(kernel->random.below(5)) / 4;
         write(inode, writeback, [&] { return kernel->random.chance(kept); });
     } else {
@@ -168,7 +168,7 @@ int syncFile(Inode* inode, int64_t time, bool fails) {
             setPage(inode->durable, place, writeback.content.pages[place]);
         }
     }
-    // What was written meanwhile waits for the next sync.
+    // Pages written during the sync stay dirty.
     Vector<uint32_t> left;
     std::sort(inode->changed.begin(), inode->changed.end());
     inode->changed.erase(std::unique(inode->changed.begin(), inode->changed.end()), inode->changed.end());
@@ -183,7 +183,7 @@ int syncFile(Inode* inode, int64_t time, bool fails) {
     return fails ? -1 : 0;
 }
 
-/// Lets what is in memory and was written be read from the disk again.
+/// Evicts clean pages, so that they are read from disk again.
 void dropCache(Inode* inode) {
     if (!inode->changed.empty()) return;
     for (size_t place = 0; place < inode->content.pages.size(); place++) {
@@ -192,7 +192,7 @@ void dropCache(Inode* inode) {
     }
 }
 
-// MARK: Names
+// MARK: Directory entries
 
 static void apply(Disk* disk, const NameChange& change) {
     for (auto& part : change.parts) {
@@ -216,7 +216,7 @@ static void forget(const NameChange& change) {
     }
 }
 
-/// Lets each name mean what stands beside it, all at once as far as the disk is concerned.
+/// Applies changes to directory entries, which become durable atomically.
 void changeNames(Disk* disk, const Vector<NameChange::Part>& parts) {
     for (auto& part : parts) {
         part.directory->references++;
@@ -306,7 +306,7 @@ void syncDisk(Disk* disk) {
     });
 }
 
-/// Leaves what was synced, and of the rest some, whose part is about `kept`.
+/// Keeps synced data, and about the fraction `kept` of unsynced data.
 void losePower(Disk* disk, double kept) {
     auto isKept = [&] { return kernel->random.chance(kept); };
     visit(disk->root, [&](Inode* inode) {
@@ -316,7 +316,7 @@ void losePower(Disk* disk, double kept) {
         inode->changed.clear();
         clear(writeback.content);
     });
-    // Names change in the order of the journal.
+    // Directory changes become durable in journal order.
     bool isOver = false;
     for (auto& change : disk->changes) {
         isOver = isOver || !isKept();
@@ -338,14 +338,14 @@ void losePower(Disk* disk, double kept) {
         for (auto& [name, child] : inode->names) restore(restore, child);
     };
     restore(restore, disk->root);
-    // Counted anew only now, since restoring gives back the room of the files that were lost.
+    // Recomputed only now, because restoring frees the space of lost files.
     disk->used = 0;
     visit(disk->root, [&](Inode* inode) {
         for (auto page : inode->content.pages) disk->used += page ? pageSize : 0;
     });
 }
 
-/// A copy of the disk as it would be after a power loss that loses all that may be lost.
+/// Returns a copy of the disk with only its durable state.
 Disk* copyDisk(Disk* disk) {
     auto copy = make<Disk>();
     copy->capacity = disk->capacity;

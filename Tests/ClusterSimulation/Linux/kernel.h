@@ -1,7 +1,7 @@
-// The simulated machines: their processes and threads, the time, the network and the disks.
+// The simulated kernel: machines, processes, threads, time, network and disks.
 //
-// Real processes run, with all their threads, but only one thread of them all at a time: the one that has the turn.
-// It keeps it until it would wait. Who goes on then, and what time it is, follows from the seed alone.
+// Processes and threads are real, but only one thread in the whole simulation runs at a time: it has the "turn", and
+// keeps it until it would block. The seed alone determines which thread runs next and how time advances.
 #pragma once
 #include <pthread.h>
 #include <sys/types.h>
@@ -20,10 +20,10 @@ struct Inode;
 constexpr int64_t never = INT64_MAX;
 constexpr int64_t microsecond = 1000, millisecond = 1000 * microsecond, second = 1000 * millisecond;
 constexpr int maxMachines = 64;
-/// The first descriptor that is not the real system's.
+/// The lowest simulated file descriptor; lower ones are real.
 constexpr int firstDescriptor = 1000;
 
-/// A number generator (SplitMix64).
+/// A pseudorandom number generator (SplitMix64).
 struct Random {
     uint64_t state = 0;
     uint64_t next() {
@@ -39,14 +39,14 @@ struct Random {
 
 struct Thread {
     enum State { running, ready, waiting, ended };
-    /// Set when this thread gets the turn; its process waits for that in the real system.
+    /// Set when this thread gets the turn; the real thread blocks on this word.
     uint32_t turn = 0;
     int id = 0;
     Process* process = nullptr;
     State state = ready;
-    /// What it waits for: an address in its process, or something in shared memory.
+    /// The wait channel: an address in the thread's process, or an object in shared memory.
     std::pair<Process*, const void*> awaited;
-    /// Counts its waits, so that the end of an earlier one's time is not taken for this one's.
+    /// Counts waits, so that the timeout of an earlier wait is ignored.
     uint64_t wait = 0;
     bool timedOut = false;
     pthread_t handle = 0;
@@ -62,17 +62,17 @@ struct Process {
     int status = 0;
     Vector<Description*> descriptions;
     Vector<Thread*> threads;
-    /// Those that would run if the process weren't paused.
+    /// Threads that are runnable while the process is paused.
     Vector<Thread*> held;
     Random random;
-    /// What it has written to its standard error, and not been read of.
+    /// Standard error that the director has not read yet.
     String errors;
-    /// Addresses of the functions that handle signals.
+    /// Addresses of the signal handlers.
     uintptr_t handlers[65] = {};
     Queue<int> signals;
 };
 
-/// Something that happens at a time.
+/// An event scheduled in simulated time.
 struct Event {
     enum Kind { timeout, transmit, arrive, connect, connected, timer };
     int64_t time;
@@ -89,13 +89,13 @@ struct Event {
 
 constexpr size_t pageSize = 4096, sectorSize = 512;
 
-/// Bytes that files share until one of them changes them.
+/// A copy-on-write page of file data.
 struct Page {
     int references = 1;
     uint8_t bytes[pageSize] = {};
 };
 
-/// What a file holds; a page that is missing is all zeros.
+/// A file's contents; a missing page is all zeros.
 struct Content {
     size_t size = 0;
     Vector<Page*> pages;
@@ -105,22 +105,22 @@ struct Inode {
     bool isDirectory = false;
     uint64_t number = 0;
     struct Disk* disk = nullptr;
-    /// Names and open descriptions that refer to it.
+    /// The number of directory entries and open descriptions that refer to the inode.
     int references = 0;
     Content content, durable;
-    /// Pages that are to be written to the disk.
+    /// Dirty pages.
     Vector<uint32_t> changed;
-    /// Syncs are numbered as they begin; the newest one that has ended has decided what is on the disk.
+    /// Syncs are numbered in start order; the newest completed one determines the durable contents.
     uint64_t begunSyncs = 0, endedSync = 0;
-    /// The byte that has rotted and was not written since, and its flipped bits; none if those are 0.
+    /// The position and bit mask of injected corruption that has not been overwritten; a mask of 0 means none.
     size_t rottenPosition = 0;
     uint8_t rottenBits = 0;
     Map<String, Inode*> names, durableNames;
-    /// Who has locked the file.
+    /// The holder of the file lock.
     Description* lock = nullptr;
 };
 
-/// A change of names that is not durable yet; all of it becomes so at once.
+/// A directory change that is not durable yet; its parts become durable atomically.
 struct NameChange {
     struct Part {
         Inode* directory;
@@ -135,16 +135,16 @@ struct Disk {
     Vector<NameChange> changes;
     uint64_t lastNumber = 1;
     size_t capacity = size_t(4) << 30, used = 0;
-    /// How long a sync takes, and any other call.
+    /// The latency of a sync, and of any other call.
     int64_t syncTime = millisecond, callTime = 2 * microsecond;
-    /// The part of reads that find nothing in memory.
+    /// The fraction of reads that miss the page cache.
     double coldReads = 0;
     bool isHung = false;
-    /// Whether the director looks at each write and sync, and whether there was one since it last did.
+    /// Whether the director inspects each write and sync, and whether one is waiting for inspection.
     bool isWatched = false, hasNews = false;
-    /// How many of the next syncs, reads and writes fail; the errno.
+    /// How many of the next syncs, reads and writes fail, and with which errno.
     int failingSyncs = 0, failingReads = 0, failingWrites = 0, failure = 5;
-    /// Paths whose syncs are reported, and do nothing: what a program would do that forgot them.
+    /// Paths whose syncs succeed without effect, to simulate a missing fsync.
     String forgottenSyncs;
 };
 
@@ -165,27 +165,27 @@ struct Interest {
     uint64_t seen;
 };
 
-/// What a descriptor stands for.
+/// An open file description.
 struct Description {
     enum Kind { file, directory, socket, listener, selector, counter, clock, pipeInput, pipeOutput, text };
     Kind kind;
     Process* process = nullptr;
     int references = 1;
     int flags = 0;
-    /// Counts what has happened to it, for those who ask for changes only.
+    /// Counts state changes, for edge-triggered polling.
     uint64_t changes = 1;
     Vector<Description*> selectors;
     // Files
     Inode* inode = nullptr;
     String path;
     off_t position = 0;
-    // Counters and clocks
+    // Event and timer descriptors
     uint64_t count = 0;
     int64_t due = never, interval = 0;
     uint64_t arming = 0;
-    // Selectors
+    // epoll
     Vector<Interest> interests;
-    // Pipes, texts and what a connection has received
+    // Pipes, system files and the receive buffer of a connection
     String bytes;
     size_t taken = 0;
     bool isAtEnd = false;
@@ -207,25 +207,25 @@ struct Description {
 struct Machine {
     int number = 0;
     bool isOn = true;
-    /// A firewall drops attempts to connect to it; its own connections work.
+    /// Whether a firewall drops inbound connection attempts; outbound connections still work.
     bool dropsInbound = false;
-    /// Counts its starts.
+    /// The number of boots.
     int boot = 0;
-    /// What its clocks differ by.
+    /// The offsets of the machine's clocks from simulated time.
     int64_t clockOffset = 0, bootOffset = 0;
     Map<int, Description*> listeners;
     int lastPort = 32768;
     Map<String, Disk*> disks;
 };
 
-/// The way from one machine to another.
+/// The network path from one machine to another, in one direction.
 struct Path {
     bool isCut = false;
     double loss = 0;
     int64_t delay = 0;
 };
 
-/// What a process has written to its standard output.
+/// A chunk of a process's standard output.
 struct Remark {
     int64_t time;
     int process;
@@ -240,41 +240,41 @@ struct Kernel {
     Random random;
     Thread* current = nullptr;
     Thread* director = nullptr;
-    /// A thread that has given its turn away and is not yet gone from the real system.
+    /// An exiting thread that has passed on its turn but still exists in the real system.
     int leavingProcess = 0, leavingThread = 0;
     Vector<Event> events;
     Vector<Thread*> ready;
     Map<std::pair<Process*, const void*>, Queue<Thread*>> waiting;
     Vector<Process*> processes;
-    /// In the order of their times, until the director has read them.
+    /// Output that the director has not read yet, oldest first.
     Queue<Remark> remarks;
     Machine machines[maxMachines];
     Path paths[maxMachines][maxMachines];
-    /// Between machines.
+    /// Network latency between machines.
     int64_t latency = 100 * microsecond, jitter = 200 * microsecond;
-    /// How often a thread loses its turn though it need not wait.
+    /// The probability that a runnable thread is preempted.
     double preemption = 0;
     int64_t stepTime = 2 * microsecond;
     int traceFile = -1;
 };
 
 inline Kernel* const kernel = reinterpret_cast<Kernel*>(memoryAddress + 65536);
-/// The thread that runs here; `nullptr` outside of a simulation.
+/// The current thread; `nullptr` outside a simulation.
 extern __thread Thread* self __attribute__((tls_model("initial-exec")));
 
 // Scheduling
 void add(int64_t time, Event::Kind kind, void* subject, uint64_t detail = 0);
-/// Waits to be woken, at the latest until `deadline`; returns false if that has passed.
+/// Blocks until woken or until `deadline`; returns false on timeout.
 bool wait(Process* process, const void* what, int64_t deadline = never);
 void wake(Process* process, const void* what, int count = INT_MAX);
 void sleepUntil(int64_t time);
-/// Lets others go first now and then, as real systems do.
+/// Occasionally yields to other threads, to simulate preemption.
 void mayYield();
 void yield();
 Thread* makeThread(Process* process);
-/// Waits in the real system for the turn of the thread that runs here.
+/// Blocks the real thread until it has the turn.
 void awaitTurn(Thread* thread);
-/// Gives the turn to the next thread, without waiting for another one.
+/// Passes the turn to the next thread without waiting to get it back.
 void passTurn();
 void makeReady(Thread* thread);
 void endThreads(Process* process);

@@ -5,7 +5,7 @@
 namespace simulation {
 
 namespace {
-/// Blocks of like size that were given back, one list a size.
+/// Free lists, one per size class.
 struct Heap {
     uintptr_t next;
     void* free[512];

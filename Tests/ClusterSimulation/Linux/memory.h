@@ -1,5 +1,5 @@
-// Memory that all processes of a simulation share, at the same address in each, so that pointers in it hold in
-// every one of them. Nothing in it may have a vtable or point to a function: code lies elsewhere in each process.
+// Memory shared by all simulated processes, mapped at the same address in each so that pointers stay valid. It must not
+// contain vtables or function pointers, because code addresses differ between processes.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -11,7 +11,7 @@
 namespace simulation {
 
 constexpr uintptr_t memoryAddress = 0x200000000000;
-// Only what is used takes room.
+// Only pages that are touched use memory.
 constexpr size_t memorySize = size_t(256) << 30;
 
 void* allocate(size_t size);

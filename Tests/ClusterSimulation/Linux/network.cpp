@@ -1,4 +1,4 @@
-// Connections as programs see TCP: bytes come whole and in order, late, or not at all.
+// TCP as applications see it: bytes arrive intact and in order, possibly late, or not at all.
 #include <errno.h>
 
 #include <algorithm>
@@ -9,7 +9,7 @@
 namespace simulation {
 
 static constexpr size_t sendLimit = 2 << 20, receiveLimit = 4 << 20, segmentSize = 64 << 10;
-/// After so long without an answer the system gives a connection up, or an attempt to make one.
+/// The timeouts for an unresponsive connection and for a connection attempt.
 static constexpr int64_t connectionPatience = 924 * second, attemptPatience = 127 * second;
 
 static int64_t delay(Machine* from, Machine* to) {
@@ -18,7 +18,7 @@ static int64_t delay(Machine* from, Machine* to) {
         + kernel->paths[from->number][to->number].delay;
 }
 
-/// Whether a packet gets there now.
+/// Whether a packet sent now is delivered.
 static bool reaches(Machine* from, Machine* to) {
     if (!from->isOn || !to->isOn) return false;
     if (from == to) return true;
@@ -26,7 +26,7 @@ static bool reaches(Machine* from, Machine* to) {
     return !path.isCut && !(path.loss > 0 && kernel->random.chance(path.loss));
 }
 
-/// The machine that the socket was on has stopped since.
+/// Whether the socket's machine has gone down since the socket was created.
 static bool isLost(Description* socket) {
     return !socket->machine->isOn || socket->machine->boot != socket->machineBoot;
 }
@@ -113,7 +113,7 @@ void finish(Description* socket) {
 void closeSocket(Description* socket) {
     socket->isClosed = true;
     if (socket->isConnected && !socket->error && socket->taken < socket->bytes.size()) {
-        // Who closes without having read everything says so.
+        // Closing with unread data resets the connection.
         socket->hasSentEnd = true;
         socket->unsent.emplace_back();
         socket->unsent.back().error = ECONNRESET;
@@ -139,7 +139,7 @@ static void transmit(Description* socket) {
     while (!socket->unsent.empty()) {
         size_t waiting = peer->bytes.size() - peer->taken;
         for (auto& segment : socket->underWay) waiting += segment.bytes.size();
-        // The reader will say when there is room.
+        // The receiver resumes delivery when its buffer has space.
         if (waiting >= receiveLimit && !peer->isClosed) return;
         auto arrival = std::max(
             socket->lastArrival + 1, kernel->now + delay(socket->machine, socket->peerMachine));
@@ -160,7 +160,7 @@ static void arrive(Description* socket) {
     socket->unsentBytes -= std::min(socket->unsentBytes, segment.bytes.size());
     if (wasFull && !socket->isClosed) changed(socket);
     if (!peer->machine->isOn) {
-        // It is sent again until the machine says that it knows nothing of it.
+        // Retransmit until the peer's machine resets the connection.
         socket->unsentBytes += segment.bytes.size();
         socket->unsent.push_front(std::move(segment));
         return transmitSoon(socket, 200 * millisecond);

@@ -1,4 +1,4 @@
-// How a process enters the simulation, and how it leaves it.
+// Process startup and exit in the simulation.
 #include <fcntl.h>
 #include <linux/futex.h>
 #include <signal.h>
@@ -15,7 +15,7 @@ using namespace simulation;
 void prepareThreads();
 void startSignals();
 
-/// The process ends in order: what follows in the real system concerns nobody else.
+/// Handles a normal exit; the rest of the real teardown does not affect the simulation.
 static void end(int status) {
     if (!self) return;
     auto process = self->process;
@@ -40,7 +40,7 @@ __attribute__((constructor)) static void start() {
         reinterpret_cast<void*>(memoryAddress), memorySize, PROT_READ | PROT_WRITE,
         MAP_SHARED | MAP_FIXED | MAP_NORESERVE, atoi(getenv("SIMULATED_MEMORY")), 0);
     if (memory == MAP_FAILED) abort();
-    // A core of a process is to hold its own memory only.
+    // Keep the shared memory out of core dumps.
     madvise(memory, memorySize, MADV_DONTDUMP);
     // No process outlives the director.
     raw(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL);

@@ -1,4 +1,4 @@
-// Who has the turn, and what happens when.
+// The thread scheduler and the event queue.
 #include <errno.h>
 #include <linux/futex.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@ namespace simulation {
 
 __thread Thread* self __attribute__((tls_model("initial-exec"))) = nullptr;
 
-/// A call of the real system, whatever is called that in this process.
+/// Makes a real system call, bypassing the interposed functions.
 int raw(long number, long a, long b, long c, long d, long e, long f) {
     long result;
     register long r10 __asm__("r10") = d;
@@ -82,7 +82,7 @@ static void expire(Thread* thread, uint64_t number) {
     makeReady(thread);
 }
 
-/// Lets time pass until some thread can go on.
+/// Advances time until a thread is runnable, and returns it.
 static Thread* next() {
     auto& events = kernel->events;
     while (true) {
@@ -105,7 +105,7 @@ static Thread* next() {
             ready.erase(ready.begin() + place);
             return thread;
         }
-        // The director always waits for a time.
+        // The queue is never empty, because the director always waits with a deadline.
         kernel->now = std::max(kernel->now, events.front().time);
     }
 }
@@ -121,7 +121,7 @@ static void hand(Thread* thread) {
 
 void passTurn() { hand(next()); }
 
-/// Whether the process that has the turn died in the real system, by a trap for example.
+/// Whether the running process has died in the real system, for example from a trap.
 static bool hasCrashed() {
     auto process = kernel->current->process;
     if (!process || process->realID <= 0) return false;
@@ -143,7 +143,7 @@ void awaitTurn(Thread* thread) {
             passTurn();
         }
     }
-    // Else what the thread does at its very end would happen beside what follows.
+    // Otherwise the exiting thread's teardown would race with the next thread.
     if (kernel->leavingThread) {
         while (raw(SYS_tgkill, kernel->leavingProcess, kernel->leavingThread, 0) == 0) {
             raw(SYS_sched_yield);
@@ -207,7 +207,7 @@ void mayYield() {
     if (kernel->preemption > 0 && kernel->random.chance(kernel->preemption)) yield();
 }
 
-/// Nothing of the process runs again, and its descriptors are closed as a kernel closes them.
+/// Stops all threads of the process and closes its descriptors, as the kernel does on exit.
 void endThreads(Process* process) {
     if (!process->isAlive) return;
     process->isAlive = false;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Has the admin clients of kafka-python and librdkafka change and describe what a cluster of two brokers has.
+"""Runs the admin clients of kafka-python and librdkafka against a cluster of two brokers.
 
     admin.py BOOTSTRAP
 """
@@ -45,7 +45,7 @@ def use_kafka_python():
     expect(known["cleanup.policy"]["value"], "delete,compact", "the changed config")
     expect(known["cleanup.policy"]["config_source"], "DYNAMIC_TOPIC_CONFIG", "its source")
     expect(known["cleanup.policy"]["config_type"], "LIST", "its type")
-    # The older request replaces all.
+    # The non-incremental AlterConfigs replaces all configs.
     change = kafka.admin.ConfigResource("TOPIC", "one", {"segment.ms": "100000"})
     admin._manager.run(admin._send_alter_configs_requests, [change], False, False)
     known = admin.describe_configs([topic])["topic"]["one"]

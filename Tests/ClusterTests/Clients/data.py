@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Has kafka-python and librdkafka write records to a cluster and read them, each those of both.
+"""Produces records with kafka-python and librdkafka, and consumes all of them with both.
 
     data.py BOOTSTRAP
 """
@@ -13,7 +13,7 @@ import kafka
 BOOTSTRAP = sys.argv[1]
 COUNT = 200
 CODECS = [None, "gzip", "snappy", "lz4", "zstd"]
-# kafka-python needs more packages for the others.
+# kafka-python needs extra packages for the other codecs.
 CODECS_OF_PYTHON = [None, "gzip"]
 
 
@@ -112,11 +112,11 @@ def main():
             if with_python:
                 expect(read_with_kafka_python(topic), wanted, f"{topic}, read with kafka-python")
             expect(read_with_librdkafka(topic), wanted, f"{topic}, read with librdkafka")
-    # A topic that is made because somebody writes to it.
+    # Producing auto-creates a topic.
     producer = kafka.KafkaProducer(bootstrap_servers=BOOTSTRAP)
     expect(producer.send("made-by-itself", b"first").get(20).offset, 0, "made-by-itself")
     producer.close()
-    # A consumer of KIP-848 that chooses its partitions itself has a member id, and commits without joining.
+    # A KIP-848 consumer with manual assignment has a member id, and commits without joining.
     alone = confluent_kafka.Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": "alone", "group.protocol": "consumer"})
     position = [confluent_kafka.TopicPartition("made-by-itself", 0, 1)]
     alone.commit(offsets=position, asynchronous=False)

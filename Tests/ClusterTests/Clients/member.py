@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""A member of a consumer group, which prints the value of each record that it reads until it gets a SIGTERM.
+"""A consumer group member that prints each record's value until it receives SIGTERM.
 
     member.py CLIENT BOOTSTRAP GROUP TOPIC
 
-CLIENT is kafka-python, aiokafka or librdkafka, or librdkafka-848 for a member whose partitions the broker chooses.
+CLIENT is kafka-python, aiokafka, librdkafka, or librdkafka-848 for server-side assignment.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ import signal
 import sys
 
 CLIENT, BOOTSTRAP, GROUP, TOPIC = sys.argv[1:]
-# What all of them call the same.
+# Settings that all clients share.
 COMMON = {
     "bootstrap_servers": BOOTSTRAP,
     "group_id": GROUP,
@@ -61,7 +61,7 @@ def read_with_librdkafka():
 
     options = {key.replace("_", "."): value for key, value in COMMON.items()}
     if CLIENT.endswith("-848"):
-        # The broker knows how long a session is.
+        # With KIP-848, the broker sets the session timeout.
         options["group.protocol"] = "consumer"
         del options["session.timeout.ms"], options["heartbeat.interval.ms"]
     consumer = confluent_kafka.Consumer(options)

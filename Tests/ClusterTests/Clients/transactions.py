@@ -1,4 +1,4 @@
-"""Transactions and share groups with clients of Kafka as they are: transactions.py BOOTSTRAP"""
+"""Tests transactions and share groups with unmodified Kafka clients: transactions.py BOOTSTRAP"""
 
 import asyncio
 import sys
@@ -30,7 +30,7 @@ def poll(consumer, count):
 
 
 def committed_values(topic, count):
-    """The first of partition 0. What was aborted lies before the last of them, and would be among them."""
+    """Returns the first values of partition 0. Aborted records precede the last one, so a leak would show."""
     consumer = rd.Consumer(COMMON | {"group.id": "unused", "isolation.level": "read_committed"})
     consumer.assign([rd.TopicPartition(topic, 0, 0)])
     values = [record.value().decode() for record in poll(consumer, count)]

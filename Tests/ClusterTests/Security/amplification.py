@@ -1,4 +1,4 @@
-"""amplification.py MILLRACE DIRECTORY [PATTERN] checks that the cost of a request follows from its size (X3, X4).
+"""amplification.py MILLRACE DIRECTORY [PATTERN] checks that the cost of a request is proportional to its size (X3, X4).
 
 It sends the requests of inflated.py, or those whose labels match PATTERN, as a client without permissions and as a
 super user, and measures the CPU time and peak memory of the nodes and the size of each response. LONG=1 uses longer
@@ -43,7 +43,7 @@ class Meter:
 
     def measure(self, label, size, elements, response_per_element, send):
         """Calls send, which returns the size of the response."""
-        # A list above the limit is refused before its elements cost anything. Nodes may send each other longer ones.
+        # A list above the limit is rejected before its elements cost anything. Nodes may send each other longer ones.
         elements = 0 if elements >= inflated.TOO_MANY and ".internal." not in label else elements
         cpu_per_element = 3e-3 if CALLS_CONTROLLER.match(label) else 3e-4
         for process in self.processes:
@@ -98,7 +98,7 @@ class Client:
             is_stream = response.headers["content-type"] == "application/x-ndjson"
             size = len(response.readline() if is_stream else response.read())
         except (ConnectionError, ssl.SSLError):
-            # A body above the limit is refused while it is being sent.
+            # A body above the limit is rejected while it is being sent.
             assert len(body) > 250_000, path
             is_stream, size = True, 0
         if is_stream or response.status == 413 or response.will_close:

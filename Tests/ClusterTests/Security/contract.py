@@ -1,6 +1,6 @@
-"""Makes a request for every method, page and Kafka API from the files that define them, so that none is forgotten.
+"""Generates a request for every method, page and Kafka API from their definitions, so that none is missed.
 
-Each asks for the topic, group or whatever else has the name `NAME`.
+Each request refers to the topic, group or other resource named `NAME`.
 """
 
 import io
@@ -36,7 +36,7 @@ def within(text, version):
 
 
 class KafkaAPI:
-    """Writes requests and reads the error codes of answers, by Protocols/kafka/messages.txt."""
+    """Encodes requests and decodes the error codes of responses, following Protocols/kafka/messages.txt."""
 
     NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "uint16": "H", "error": "h", "int32": "i", "int64": "q"}
     VALUES = {
@@ -115,7 +115,7 @@ class KafkaAPI:
             data.read(varint())
 
     def ask(self, connection, version, **values):
-        """The numbers of the answer, and its bytes; None if the connection was closed instead."""
+        """Returns the response's numeric fields and its bytes, or None if the connection was closed."""
         tags = b"\0" if version >= self.flexible else b""
         request = struct.pack(">hhih", self.key, version, 1, -1) + tags
         request += self.write(self.sides["request"], version, values)
@@ -134,7 +134,7 @@ KAFKA = {
 
 
 def offered(connection):
-    """Each API and version that a broker serves, but those with which a connection begins."""
+    """Returns each API and version that a broker supports, except those of connection setup."""
     numbers = [value for _, value in KAFKA["ApiVersions"].ask(connection, 0)[0][1:]]
     for key, first, last in zip(*[iter(numbers)] * 3):
         api = next(api for api in KAFKA.values() if api.key == key)

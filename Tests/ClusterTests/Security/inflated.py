@@ -57,7 +57,7 @@ class Plan:
 
 
 def plans(fields, count, path="", outer=()):
-    """Inflates each string, each list, and each list together with each string that stands above it."""
+    """Inflates each string, each list, and each list together with each string in an enclosing scope."""
     outer = [*outer, *(field for field in fields if field.type == "string" and not field.is_list)]
     for field in fields:
         label = path + field.name

@@ -24,7 +24,7 @@ RECORD = {"topic": "t", "records": [{"value": {"text": "x"}}]}
 
 
 def send(settings, topic="t", values=(b"x",)):
-    """Writes with librdkafka; returns the names of the errors."""
+    """Produces with librdkafka; returns the error names."""
     errors = []
     producer = confluent_kafka.Producer(settings | {"enable.idempotence": True})
     for value in values:
@@ -72,14 +72,14 @@ def nothing_is_served_that_is_not_allowed(binary):
             else:
                 assert status in (401, 403), (listener, proof, node, path, status, text)
         assert served == {path for path, _ in calls}
-        # The console's files hold no data, so that everybody gets them.
+        # The console's static files contain no data, so they need no authentication.
         assert cluster.call("/console/", None, None, "SASL_SSL")[0] == 200
-        # A page signs in by itself, and a challenge for Basic would bring up the browser's own dialog.
+        # The console has its own sign-in form; a Basic challenge would open the browser's dialog.
         for headers, scheme in ({}, "Basic"), ({"origin": "https://localhost"}, "Bearer"):
             assert cluster.open("Broker/Metadata", {}, headers=headers).headers["www-authenticate"].startswith(scheme)
         denials = json.loads(cluster.call("/millrace.v1.Access/DescribeDenials", {}, None, "SSL", 1, "admin")[1])
         assert any(denial["user"] == "mallory" and "may not" in denial["reason"] for denial in denials["denials"])
-        # Not even a super user is a node.
+        # Even a super user cannot call internal methods.
         for path, body in calls:
             for node in (1, CONTROLLER) if ".internal." in path else ():
                 assert cluster.call(path, body, None, "SSL", node, "admin")[0] in (403, 404), path
@@ -93,11 +93,11 @@ def nothing_is_served_that_is_not_allowed(binary):
             assert api.ask(cluster.connect("SASL_SSL"), version, topicID=topic) is None, api.name
             for connection in (anonymous, known):
                 told = api.ask(connection, version, topicID=topic)
-                assert told, f"{api.name} {version} has ended the connection"
+                assert told, f"{api.name} {version} closed the connection"
                 numbers, answer = told
                 errors = {value for kind, value in numbers if kind == "error"} - {0}
                 assert b"confidential" not in answer
-                # The first three are for everybody; the last has no place for an error in its early versions.
+                # The first three are open to all clients; early versions of the last have no error field.
                 lists = ("DescribeCluster", "ListGroups", "ListTransactions")
                 if api.name in lists or api.name == "DescribeLogDirs" and version < 3:
                     assert name.encode() not in answer, api.name
@@ -134,7 +134,7 @@ def every_way_to_sign_in_works_until_it_is_taken_away(binary):
             subprocess.run([binary, "produce", "t", "--profile", "profile"], input=b"x\n", check=True)
         assert cluster.run("consume t --from-beginning --exit-at-end", "alice") == "x\n" * 14
 
-        # Each listener tells of itself.
+        # Each listener advertises its own addresses.
         for listener in ("PLAINTEXT", "SSL", "SASL_SSL"):
             ports = [cluster.ports[node][listener] for node in BROKERS]
             for method, body in (("Broker/Metadata", {}), ("Admin/DescribeCluster", {})):
@@ -245,7 +245,7 @@ def rules_decide_and_denials_explain(binary):
         cluster.run("acl delete --user * --deny write --topic shop-cards")
         cluster.run("produce shop-cards", "bob", "x\n")
 
-        # Kafka's admin clients work on the same users and rules.
+        # Kafka's admin clients manage the same users and ACLs.
         cluster.add_user("admin")
         client = admin.AdminClient(cluster.kafka("admin"))
         scram = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_512, 8192)
@@ -307,7 +307,7 @@ def limits_count_against_the_client_of_a_forwarded_request(binary):
         cluster.run("topic create a --partitions 1", "alice")
 
         def commit(user, group):
-            """Through broker 1, which forwards most commits; returns the error's message."""
+            """Commits through broker 1, which forwards most commits; returns the error message."""
             status, text = cluster.call(
                 "Groups/CommitOffsets", {"group": group, "offsets": [{"topic": "t", "offset": 0}]}, basic(user))
             assert status == 200, text
@@ -325,7 +325,7 @@ def limits_count_against_the_client_of_a_forwarded_request(binary):
 
 
 def new_certificates_and_restarts_cost_no_record(binary):
-    # Here nodes know each other by their certificates.
+    # Nodes authenticate each other with certificates here.
     with SecuredCluster(binary, **{"cluster.secret.file": "", "cluster.node.principals": "User:node"}) as cluster:
         cluster.run("topic create t --partitions 6")
         cluster.add_user("alice", "--allow read,write --topic t --group g")
@@ -350,7 +350,7 @@ def new_certificates_and_restarts_cost_no_record(binary):
             certify("next", "/CN=node", days=3 if turn == 1 else 365)
             os.replace("next.pem", "node.pem")
             if turn == 0:
-                eventually("half a pair is noticed", lambda: "can't be renewed" in cluster.log(1))
+                eventually("the mismatched certificate and key are detected", lambda: "can't be renewed" in cluster.log(1))
                 assert shown() == old
             os.replace("next.key", "node.key")
             new = {ssl.PEM_cert_to_DER_cert(Path("node.pem").read_text())}
@@ -400,7 +400,7 @@ def identities_are_exact_and_failures_are_audited(binary):
 
         guesser = threading.Thread(target=guess, daemon=True)
         guesser.start()
-        eventually("the guesses have used up their budget", lambda: len(statuses) > 22)
+        eventually("the guesses are rate limited", lambda: len(statuses) > 22)
         assert [cluster.call("/metrics", None, basic(user))[0] for user in ("alice", "alice", "bob")] == [200, 200, 403]
         assert admin.AdminClient(cluster.kafka("alice")).list_topics(timeout=30).brokers
         end.set()
@@ -424,7 +424,7 @@ def identities_are_exact_and_failures_are_audited(binary):
                 dict(operation="kafka/CreateTopics", outcome="denied", principal="User:bob", resource="topic:u"),
                 dict(operation="Admin/DeleteTopic", outcome="success", principal="User:bob", resource="topic:t")):
             eventually(f"the audit log has {fields}", lambda: cluster.audit(**fields))
-        eventually("each guess has its line", lambda: len(cluster.audit(user="alice")) == len(statuses))
+        eventually("each guess is audited", lambda: len(cluster.audit(user="alice")) == len(statuses))
         assert not re.search("guess-|-password|a-secret-of", json.dumps(cluster.audit()))
         assert "TLS handshake failed" in cluster.log(1) and "chmod 600" not in cluster.log()
 

@@ -1,6 +1,6 @@
-"""A cluster with everything switched on, its certificates, and an issuer of tokens.
+"""A cluster with all security features enabled, its certificates, and a token issuer.
 
-Nodes watch their standard input, so that they end with this process however it ends.
+Nodes exit when their standard input closes, so they never outlive this process.
 """
 
 import base64
@@ -23,12 +23,12 @@ CONTROLLER, BROKERS = 9, [1, 2, 3]
 def eventually(what, condition, patience=60):
     end = time.monotonic() + patience
     while not condition():
-        assert time.monotonic() < end, f"it never happened that {what}"
+        assert time.monotonic() < end, f"timed out waiting until {what}"
         time.sleep(0.05)
 
 
 def free_ports():
-    """Ports below those that the system gives to outgoing connections."""
+    """Finds free ports below the ephemeral range."""
     for port in random.sample(range(10000, 30000), 1000):
         with socket.socket() as probe:
             try:
@@ -43,7 +43,7 @@ def openssl(arguments, data=None):
 
 
 def certify(name, subject, authority="ca", days=365):
-    """Makes NAME.pem and NAME.key; without an authority they are those of a new one."""
+    """Creates NAME.pem and NAME.key; without `authority`, they form a new CA."""
     signed = (f"-CA {authority}.pem -CAkey {authority}.key -addext basicConstraints=CA:FALSE"
               f" -addext subjectAltName=IP:{HOST}") if authority else ""
     openssl(f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days {days} -subj {subject}"
@@ -129,7 +129,7 @@ class SecuredCluster:
         if kind or ended:
             for node in self.nodes:
                 print(f"--- node {node}\n{self.log(node)[-1500:]}")
-        assert not ended, f"the nodes {ended} have ended"
+        assert not ended, f"the nodes {ended} have exited"
 
     @staticmethod
     def role(node):
@@ -158,7 +158,7 @@ class SecuredCluster:
         return f"{HOST}:{self.ports[node][listener]}"
 
     def begin(self, arguments, user=None, **streams):
-        """Starts a command: as a user with a password, or else by the certificate of the super user."""
+        """Starts a command as a user with a password, or as the super user with a certificate."""
         brokers = ",".join(self.address("SASL_SSL" if user else "SSL", node) for node in self.brokers)
         proof = f"--login {user}" if user else "--cert admin.pem --cert-key admin.key"
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
@@ -168,7 +168,7 @@ class SecuredCluster:
         return self.commands[-1]
 
     def run(self, arguments, user=None, text="", code=0):
-        """What a command prints; what it complains of if it is to fail."""
+        """Runs a command; returns its standard output, or its standard error if it is expected to fail."""
         process = self.begin(arguments, user)
         output, errors = process.communicate(text, 90)
         assert process.returncode == code, f"{arguments}: {process.returncode} {output} {errors}"
@@ -185,7 +185,7 @@ class SecuredCluster:
         if listener == "PLAINTEXT":
             return plain
         context = ssl.create_default_context(cafile="ca.pem")
-        # The authority is made with OpenSSL's defaults, which newer Pythons find incomplete.
+        # The CA is created with OpenSSL's defaults, which strict verification in newer Pythons rejects.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         if certificate:
             context.load_cert_chain(f"{certificate}.pem", f"{certificate}.key")
@@ -208,7 +208,7 @@ class SecuredCluster:
         return answer.status, answer.read().decode()
 
     def kafka(self, user, mechanism="SCRAM-SHA-256"):
-        """The settings of librdkafka for a user."""
+        """Returns the librdkafka settings for a user."""
         return {
             "bootstrap.servers": self.address("SASL_SSL"), "security.protocol": "SASL_SSL",
             "ssl.ca.location": "ca.pem", "sasl.mechanism": mechanism, "sasl.username": user,
