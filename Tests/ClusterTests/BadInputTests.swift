@@ -3,7 +3,7 @@ import Testing
 
 extension ClusterTests {
     @Suite struct BadInputTests {
-        /// A call that succeeds, made after each bad one.
+        /// Checks that the broker still serves a valid request.
         private func checkServing(_ cluster: Cluster) async throws {
             let answer = try await cluster.curl(
                 "Broker/Produce", #"{"topic": "good", "records": [{"value": {"text": "v"}}]}"#)
@@ -90,13 +90,13 @@ extension ClusterTests {
             var batch = [UInt8](repeating: 0, count: 68)
             batch[11] = 56  // batch length
             batch[16] = 2  // magic
-            batch[17...20] = [1, 2, 3, 4]  // not its CRC
+            batch[17...20] = [1, 2, 3, 4]  // invalid CRC
             batch[60] = 1  // record count
             batch[61] = 12  // record length 6
             return Data(batch).base64EncodedString()
         }
 
-        /// More partitions than a call may name.
+        /// More partitions than a request may contain.
         private var many: String { String(repeating: "0,", count: 50_000) + "0" }
 
         private var huge: String { String(repeating: "x", count: 2_000_000) }
@@ -152,7 +152,7 @@ extension ClusterTests {
                 ("mount -o remount,ro tmpfs \"$1\"", "Read-only file system"),
                 ("cat /dev/zero >\"$1/fill\" 2>/dev/null", "No space left on device"),
             ] {
-                // A file system of its own, which the kernel drops with the last process in it.
+                // A private mount, which the kernel removes when its last process exits.
                 let script = """
                     set -e
                     mount -t tmpfs -o size=1m tmpfs "$1"

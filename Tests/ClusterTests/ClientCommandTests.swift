@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// What client commands say and how they end, with a cluster that works, or doesn't.
+    /// Output and exit codes of client commands, against healthy and unhealthy clusters.
     @Suite struct ClientCommandTests {
         @Test func answersAreTrueAndWrongOffsetsAreFailures() async throws {
             try await Cluster.with { cluster in
@@ -82,7 +82,7 @@ extension ClusterTests {
                 }
                 try cluster.send(SIGSTOP, to: 1)
                 try producer.write(Data("b\n".utf8))
-                try await eventually("the reason for waiting is told") {
+                try await eventually("the reason for waiting is reported") {
                     producer.errors.contains("retrying")
                 }
                 producer.send(SIGINT)
@@ -130,7 +130,9 @@ extension ClusterTests {
                     #expect(isAlive(pid))
                 }
                 cluster.dev.send(signal)
-                try await eventually("so does dev") { cluster.dev.output.contains("Ignoring SIG") }
+                try await eventually("dev ignores it too") {
+                    cluster.dev.output.contains("Ignoring SIG")
+                }
                 try await cluster.millrace("topic", "create", "t")
             }
         }

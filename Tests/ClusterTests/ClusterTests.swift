@@ -1,10 +1,10 @@
 import Testing
 
-/// Real processes, one cluster at a time.
+/// Tests with real processes, one cluster at a time.
 @Suite(.serialized, .timeLimit(.minutes(5)))
 struct ClusterTests {}
 
-/// What `topic describe --output json` answers.
+/// The output of `topic describe --output json`.
 struct TopicDescription: Decodable {
     struct Partition: Decodable {
         var partition: Int
@@ -19,7 +19,7 @@ struct TopicDescription: Decodable {
     var partitions: [Partition]
 }
 
-/// What `quorum status --output json` answers.
+/// The output of `quorum status --output json`.
 struct QuorumStatus: Decodable {
     struct Replica: Decodable {
         var id: Int

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// What brokers do for the console: its files, and the methods that a browser has no other way to.
+    /// The console's static files, and the methods that brokers provide for browsers.
     @Suite struct ConsoleServingTests {
         private struct Change: Decodable {
             var offset: Int
@@ -11,7 +11,7 @@ extension ClusterTests {
             var isTrouble: Bool
         }
 
-        /// The head of an answer in lower case, and its body.
+        /// Returns a response's headers in lower case, and its body.
         private func get(
             _ path: String, _ options: [String] = [], at port: Int? = nil, on cluster: Cluster
         ) async throws -> (head: String, body: String) {

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Disks of brokers that spoil records, or have no room.
+    /// Broker disks that corrupt records or fill up.
     @Suite struct DiskFaultTests {
         private struct Description: Decodable {
             struct Partition: Decodable {
@@ -31,7 +31,7 @@ extension ClusterTests {
             #expect(result.exitCode == 0, "\(result.errors)")
         }
 
-        /// The numbers of the lines that are there, in their order.
+        /// Returns the numbers of the consumed lines, in order.
         private func consume(_ cluster: Cluster) async throws -> [Int] {
             let output = try await cluster.millrace(
                 "consume", "t", "--from-beginning", "--exit-at-end")
@@ -45,13 +45,13 @@ extension ClusterTests {
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "1", "--replication-factor", "3",
                     "--config", "segment.bytes=1048576")
-                // More than a leader keeps in memory of what was appended last.
+                // More data than the leader caches in memory.
                 try await produce(0..<4_000, in: cluster)
                 let leader = try #require(try await partition(cluster).leader)
                 let folder = try cluster.node(leader).dataDir + "/t-0"
                 let file = try #require(
                     FileHandle(forUpdatingAtPath: folder + "/00000000000000000000.log"))
-                // In the middle of some record.
+                // An offset inside a record.
                 try file.seek(toOffset: 300_000)
                 let byte = try #require(try file.read(upToCount: 1)?.first)
                 try file.seek(toOffset: 300_000)
@@ -59,8 +59,10 @@ extension ClusterTests {
                 try file.close()
 
                 #expect(try await consume(cluster) == Array(0..<4_000))
-                // The first leader takes over again soon after it is back in sync.
-                try await eventually(within: .seconds(60), "another has led, and all are in sync") {
+                // The preferred leader takes over again soon after it rejoins the ISR.
+                try await eventually(
+                    within: .seconds(60), "leadership has moved and the ISR is full"
+                ) {
                     let state = try await partition(cluster)
                     return state.leaderEpoch > 0 && state.isr.count == 3
                 }
@@ -75,7 +77,7 @@ extension ClusterTests {
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "1", "--replication-factor", "3")
                 try await produce(0..<100, in: cluster)
-                // It leads when the others have been away.
+                // The broker becomes the leader once the others have been down.
                 let leader = try #require(try await partition(cluster).leader)
                 try await cluster.terminate(leader)
                 try cluster.restartOnSmallDisk(leader, megabytes: 32)
@@ -86,7 +88,7 @@ extension ClusterTests {
                 let data = try cluster.node(leader).dataDir
                 let fill = try cluster.path(data + "/fill", seenBy: leader)
                 try fillUp(fill)
-                // Only a write finds out that there is no room.
+                // Only a write detects that the disk is full.
                 try await produce(100..<5_000, in: cluster)
                 try await eventually(within: .seconds(60), "the broker is out of service there") {
                     let state = try await partition(cluster)

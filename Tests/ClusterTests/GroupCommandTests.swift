@@ -2,9 +2,9 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Consumer groups as their operators and users see them.
+    /// Consumer groups through the command line.
     @Suite struct GroupCommandTests {
-        /// What `group describe --output json` answers.
+        /// The output of `group describe --output json`.
         private struct Group: Decodable {
             struct Name: Decodable, Hashable {
                 var topic: String
@@ -29,7 +29,7 @@ extension ClusterTests {
             var partitions: [Partition]
         }
 
-        /// What `group reset-offsets --output json` answers.
+        /// The output of `group reset-offsets --output json`.
         private struct Reset: Decodable {
             struct Partition: Decodable {
                 var partition: Int
@@ -187,7 +187,7 @@ extension ClusterTests {
                 let python = try start(try #require(RunningProcess.python), "member.py")
                 let curl = try start("bash", "member.sh")
                 try await eventually("each has half: \(python.errors) \(curl.errors)") {
-                    // There is no group before its first member.
+                    // The group does not exist until its first member joins.
                     let group = try? await describe("g", cluster)
                     return group?.members.map(\.assigned.count) == [2, 2]
                 }
@@ -210,7 +210,7 @@ extension ClusterTests {
                 for partition in 0..<4 {
                     try await produce(["last"], to: "t", partition: partition, cluster)
                 }
-                try await eventually("the other one reads on") {
+                try await eventually("the other member continues") {
                     curl.output.split(separator: "\n").count { $0 == "last" } == 4
                 }
                 try await eventually("all is committed") {
@@ -218,7 +218,7 @@ extension ClusterTests {
                 }
                 curl.send(SIGTERM)
                 try await curl.wait()
-                try await eventually("nobody is left") {
+                try await eventually("the group is empty") {
                     try await describe("g", cluster).members.isEmpty
                 }
             }

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Members of one group, each a process of its own, while members, brokers and partitions come and go.
+    /// Group members in separate processes, while members, brokers and partitions change.
     @Suite struct GroupFaultTests {
         @Test func membersThatComeAndLeaveInOrderCostNoRecordAndRepeatNone() async throws {
             try await Cluster.with(brokers: 2) { cluster in
@@ -26,8 +26,9 @@ extension ClusterTests {
             }
         }
 
-        /// Members and coordinators are killed and stopped while lines are written: all of them are read, a
-        /// committed offset never falls, and the group is whole again in the end.
+        /// Kills and suspends members and coordinators under load.
+        ///
+        /// Every line must be consumed, committed offsets must never decrease, and the group must recover.
         @Test func everyLineReachesTheGroupWhateverIsKilled() async throws {
             try await Cluster.with(controllers: 3, brokers: 3) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")
@@ -47,13 +48,13 @@ extension ClusterTests {
                 }
                 for round in 0..<3 {
                     try group.write(3_000)
-                    // The coordinator, and with it leaders of the topic.
+                    // The coordinator, which also leads partitions of the topic.
                     let coordinator = try #require(try await group.describe().coordinator)
                     try await cluster.kill(coordinator)
                     try group.write(3_000)
                     let victim = alive.removeFirst()
                     if round == 1 {
-                        // Longer than its session: it comes back as a stranger.
+                        // Longer than the session timeout, so the member returns as an unknown member.
                         victim.send(SIGSTOP)
                         try await Task.sleep(for: .seconds(12))
                         victim.send(SIGCONT)
@@ -77,14 +78,14 @@ extension ClusterTests {
                     member.send(SIGINT)
                     try await member.wait()
                 }
-                // What was read is committed, so nothing is left for the next one.
+                // Everything was committed, so a new member reads nothing.
                 let rest = try await cluster.millrace(
                     "consume", "t", "--group", "g", "--exit-at-end", "--from-beginning")
                 #expect(rest == "")
             }
         }
 
-        /// Members keep their partitions, so no line comes twice.
+        /// Members keep their partitions, so no line is duplicated.
         @Test func brokersThatStartAgainOneAfterTheOtherCostNoLineAndRepeatNone() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "6")
@@ -104,16 +105,16 @@ extension ClusterTests {
             }
         }
 
-        /// Members that begin at the end where the group has no offset don't leave out what was written to a new
-        /// partition, or to a new topic, before they heard of it.
+        /// Members that reset to the latest offset must not skip records written to a new partition or topic before
+        /// they discovered it.
         @Test func whatIsNewInTheTopicsOfAGroupIsReadFromItsBeginning() async throws {
             try await Cluster.with(brokers: 2) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "2")
                 let group = ReadingGroup(cluster, reading: "--pattern", "t.*")
                 for _ in 0..<2 { try group.join() }
                 try await group.awaitMembers(2)
-                // The members have begun once they have committed where.
-                try await eventually("the members have begun") {
+                // The members have started once they have committed their initial positions.
+                try await eventually("the members have started") {
                     let offsets = try await group.describe().partitions.map(\.offset)
                     return offsets.count == 2 && !offsets.contains(nil)
                 }
@@ -133,9 +134,9 @@ extension ClusterTests {
             }
         }
 
-        /// M7: a member that can't reach its coordinator any more stops before others have its partitions.
+        /// M7: a member that cannot reach its coordinator stops before its partitions are reassigned.
         ///
-        /// One that can't reach a leader keeps them, and goes on later.
+        /// A member that cannot reach a leader keeps its partitions, and resumes later.
         @Test(.enabled(if: OwnNetwork.isPossible, OwnNetwork.requirement))
         func aMemberThatIsCutOffStopsBeforeOthersBegin() async throws {
             try await Cluster.with(brokers: 3, hasOwnNetwork: true) { cluster in
@@ -149,18 +150,18 @@ extension ClusterTests {
                 let coordinator = try #require(try await group.describe().coordinator)
                 let brokers = try cluster.nodes().filter { $0.role == "broker" }
 
-                // Every member from the leaders of some partitions.
+                // Isolate every member from the leader of some partitions.
                 let leader = try #require(brokers.first { $0.id != coordinator })
                 for user in users { try await network.cut(user, from: leader.port) }
                 try group.write(1_000)
-                try await eventually("what other brokers lead is read") {
+                try await eventually("the other partitions are consumed") {
                     group.read().count > 1_000
                 }
                 for user in users { try await network.heal(user, from: leader.port) }
                 try await group.awaitEveryLine()
                 #expect(group.read().sorted() == Array(0..<group.lineCount))
 
-                // One member from the coordinator.
+                // Isolate one member from the coordinator.
                 try await group.awaitCommits()
                 let port = try cluster.node(coordinator).port
                 let lonely = [group.members[0]]

@@ -3,8 +3,7 @@ import Testing
 
 extension ClusterTests {
     @Suite struct JSONCallTests {
-        /// A call as the contract wants it made: one that came too early for a new topic, and did
-        /// nothing, is made again.
+        /// Sends a request, and retries it as the API contract requires while the broker does not know a new topic.
         private func call(
             _ method: String, _ json: String, broker: Int, on cluster: Cluster
         ) async throws -> CurlAnswer {

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Clients of Kafka, as they are, at a cluster of Millrace.
+    /// Unmodified Kafka clients against a Millrace cluster.
     @Suite struct KafkaClientTests {
         private static let clients = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .appendingPathComponent("Clients")

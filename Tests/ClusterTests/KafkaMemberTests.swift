@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Groups with members that are clients of Kafka, as they are.
+    /// Consumer groups whose members are unmodified Kafka clients.
     @Suite(.enabled(if: RunningProcess.python != nil)) struct KafkaMemberTests {
         private func leave(_ members: [RunningProcess]) async throws {
             for member in members {
@@ -23,13 +23,13 @@ extension ClusterTests {
                 try group.write(1_000)
                 victim.send(SIGKILL)
                 try await victim.wait()
-                // The others find out when its session is over.
+                // The group detects the failure when the member's session expires.
                 try await group.awaitMembers(2)
                 let coordinator = try #require(try await group.describe().coordinator)
                 try await cluster.kill(coordinator)
                 try group.write(1_000)
                 try await group.awaitEveryLine()
-                // It may be the broker that commands and new members begin with.
+                // The coordinator may be the bootstrap broker of commands and new members.
                 try cluster.restart(coordinator)
                 try await cluster.awaitRestarted(coordinator)
                 // aiokafka 0.15 does not look up the coordinator once it is closing, and retries its last commit

@@ -81,7 +81,7 @@ extension ClusterTests {
             }
         }
 
-        /// What the tools say of a stopped broker's files, sound ones and damaged ones.
+        /// Checks the tools' output for a stopped broker's files, both valid and corrupt.
         private func checkFiles(_ directory: String, _ cluster: Cluster) async throws {
             let verified = try await log("verify", directory, in: cluster.directory)
             #expect(verified.exitCode == 0, "\(verified.output)")

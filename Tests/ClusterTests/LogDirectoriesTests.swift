@@ -65,7 +65,7 @@ extension ClusterTests {
                 #expect(Set(before.values) == [first, second])
                 let lost = Set(before.filter { $0.value == second }.keys)
 
-                // One replica more goes there, and another comes back from there.
+                // Move one replica to that directory, and another one out of it.
                 let goes = try #require(before.first { $0.value == first }?.key)
                 try await cluster.millrace(
                     "topic", "move-log", "t", "--partition", "\(goes)", "--broker", "1",
@@ -79,7 +79,7 @@ extension ClusterTests {
                 #expect(refusal.contains("LOG_DIR_NOT_FOUND"), "\(refusal)")
                 try await produce(200..<300, in: cluster)
 
-                // It fails while it is in use: nothing can be made in it any more.
+                // The directory fails while in use: no files can be created in it.
                 try FileManager.default.moveItem(atPath: second, toPath: second + ".away")
                 try Data().write(to: URL(fileURLWithPath: second))
                 try await produce(300..<400, in: cluster)
@@ -95,7 +95,7 @@ extension ClusterTests {
                 }
                 #expect(try await consume(cluster) == lines(0..<400))
 
-                // It is missing when the broker starts.
+                // The directory is missing when the broker starts.
                 try await cluster.terminate(1)
                 try cluster.restart(1)
                 try await cluster.awaitRestarted(1)
@@ -109,7 +109,7 @@ extension ClusterTests {
                 #expect(
                     try FileManager.default.attributesOfItem(atPath: second)[.size] as? Int == 0)
 
-                // It is back.
+                // The directory is restored.
                 try await cluster.terminate(1)
                 try FileManager.default.removeItem(atPath: second)
                 try FileManager.default.moveItem(atPath: second + ".away", toPath: second)

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Disks that are new when their brokers come back.
+    /// Brokers that restart with a replaced, empty disk.
     @Suite struct LostDiskTests {
         private struct Sizes: Decodable {
             struct Replica: Decodable {
@@ -12,7 +12,7 @@ extension ClusterTests {
             var replicas: [Replica]
         }
 
-        /// - Parameter partition: the partition for all of the lines; without one, each batch goes to any.
+        /// - Parameter partition: The partition for all lines; if `nil`, the producer chooses one per batch.
         private func produce(
             _ lines: Range<Int>, to partition: Int? = nil, in cluster: Cluster
         ) async throws {
@@ -35,7 +35,7 @@ extension ClusterTests {
             return Set(output.split(separator: "\n"))
         }
 
-        /// Puts a new, empty disk in the place of a node's log directory.
+        /// Replaces a node's log directory with an empty one.
         private func replace(
             _ directory: String, of node: Cluster.Node, in cluster: Cluster, _ clusterID: String
         ) async throws {
@@ -58,7 +58,7 @@ extension ClusterTests {
                     for id in 1...3 { try await cluster.kill(id) }
                     let node = try cluster.node(lost)
                     try await replace(node.dataDir, of: node, in: cluster, clusterID)
-                    // First, so that it is the first that the controller could choose.
+                    // Restart this broker first, so that it is the controller's first candidate.
                     try cluster.restart(lost)
                     try await cluster.awaitRestarted(lost)
                     for id in 1...3 where id != lost { try cluster.restart(id) }
@@ -75,7 +75,7 @@ extension ClusterTests {
             try await Cluster.with(brokers: 1, logDirs: 2) { cluster in
                 try await cluster.millrace(
                     "topic", "create", "t", "--partitions", "4", "--replication-factor", "1")
-                // Each partition gets some, so that those that lose no disk have something to keep.
+                // Write to every partition, so that those on the surviving disk have data to keep.
                 for partition in 0..<4 {
                     let lines = partition * 100..<(partition + 1) * 100
                     try await produce(lines, to: partition, in: cluster)

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Records outlive what is said about them: the metadata, and the files that say whose a log is.
+    /// Records survive the loss of the cluster metadata and of the files that identify their logs.
     @Suite struct LostMetadataTests {
         private struct Description: Decodable {
             struct Partition: Decodable {
@@ -42,7 +42,7 @@ extension ClusterTests {
             try await cluster.millrace("topic", "describe", "t", as: Description.self)
         }
 
-        /// How many logs are set aside, by what `millrace cluster` says is wrong with the nodes.
+        /// Returns the number of stray logs that `millrace cluster` reports.
         private func setAside(_ cluster: Cluster) async throws -> Int {
             let nodes = try await cluster.millrace("cluster", as: Nodes.self).nodes
             return nodes.flatMap(\.problems).filter { $0.contains("set aside") }
@@ -55,7 +55,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("One changed digit in a partition.metadata costs no record, whoever restarts")
+        @Test("A corrupt topic id in partition.metadata loses no record on any restart")
         func changedTopicID() async throws {
             try await Cluster.with(brokers: 3) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "3")
@@ -65,7 +65,7 @@ extension ClusterTests {
                 let file = URL(fileURLWithPath: folder + "/partition.metadata")
                 let text = try String(contentsOf: file, encoding: .utf8)
                 let changed = (id.first == "A" ? "B" : "A") + id.dropFirst()
-                // With the checksum and, as an earlier release wrote it, without.
+                // With a checksum, and without one as in earlier releases.
                 let old = text.split(separator: "\n").filter { !$0.hasPrefix("crc") }
                 for (round, text) in [text, old.joined(separator: "\n") + "\n"].enumerated() {
                     try text.replacing(id, with: changed).write(
@@ -85,7 +85,7 @@ extension ClusterTests {
         }
 
         @Test(
-            "When the controllers' disks are lost every record can be brought back",
+            "Every record can be restored after the controllers' disks are lost",
             arguments: [false, true])
         func lostControllers(whileBrokersRun: Bool) async throws {
             try await Cluster.with(brokers: 3) { cluster in
@@ -103,7 +103,7 @@ extension ClusterTests {
                     "storage", "format", "--config", controller.config, "--standalone",
                     "--cluster-id", clusterID, in: cluster.directory)
                 try cluster.restart(1001)
-                // Nobody has told the brokers to follow others: they touch nothing, and end.
+                // The brokers are not configured for the new quorum, so they exit without changing anything.
                 for broker in 1...3 {
                     try await eventually(within: .seconds(120), "broker \(broker) has ended") {
                         try cluster.node(broker).pid.map { !isAlive($0) } ?? true
@@ -118,7 +118,7 @@ extension ClusterTests {
                 for broker in 1...3 { try await cluster.awaitRestarted(broker) }
                 #expect(try await setAside(cluster) == 12)
 
-                // Somebody was quick to make a topic of that name.
+                // A topic with the same name is created before the restore.
                 try await cluster.millrace("topic", "create", "t")
                 let refusal = try await cluster.failure("topic", "restore", "t")
                 #expect(refusal.contains("--as"), "\(refusal)")

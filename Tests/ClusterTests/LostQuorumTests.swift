@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// What an operator sees when no controller can lead.
+    /// What an operator sees when the quorum has no leader.
     @Suite struct LostQuorumTests {
         private struct Status: Decodable {
             struct Voter: Decodable {
@@ -60,7 +60,7 @@ extension ClusterTests {
                     lines.filter { $0.contains(" serving ") && $0.contains(" broker  ") }.count == 2
                 )
 
-                // One of them is enough; the other is shown for what it is.
+                // One restarted voter restores the majority; the other is still reported as down.
                 try cluster.restart(dead[0])
                 try await cluster.awaitRestarted(dead[0])
                 try await eventually("the quorum is back") {

@@ -12,7 +12,7 @@ extension ClusterTests {
 
         private static let lineCount = 60_000
 
-        /// Lines that all differ, numbered in the order in which they are written.
+        /// Returns unique lines, numbered in write order.
         private static func lines(_ range: Range<Int>) -> Data {
             var text = ""
             for number in range {
@@ -46,8 +46,7 @@ extension ClusterTests {
             }
         }
 
-        /// Feeds the lines to `millrace produce`; a third in, the leader is killed, two thirds in, the
-        /// active controller, and both are started again.
+        /// Produces the lines, killing and restarting the leader after one third and the active controller after two.
         private func produceThroughFailures(
             _ cluster: Cluster, killing leader: Int, then controller: Int
         ) async throws {
@@ -65,10 +64,9 @@ extension ClusterTests {
             #expect(result.exitCode == 0, "\(result.errors)")
         }
 
-        /// Reads everything: each line must be there, and in each partition in the order written.
+        /// Checks that every line is present and in order within its partition; returns the number of duplicates.
         ///
-        /// A batch whose answer was lost with its leader is sent again, and may then be there twice: an
-        /// old line may be repeated, but nothing new may come out of order. Answers the repeats.
+        /// A batch whose response was lost is retried and may be duplicated, but no new line may be out of order.
         private func checkLines(_ cluster: Cluster) async throws -> Int {
             let output = try await cluster.millrace(
                 "consume", "lines", "--from-beginning", "--exit-at-end", "--format", "json",
@@ -118,7 +116,7 @@ extension ClusterTests {
             #expect(records == count)
         }
 
-        /// The batches of a partition folder whose records all lie below `end`.
+        /// Returns the batches in a partition directory whose records are all below `end`.
         private func committedBytes(in folder: String, below end: Int64) throws -> Data {
             let segments = try FileManager.default.contentsOfDirectory(atPath: folder)
                 .filter { $0.hasSuffix(".log") }.sorted()

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Brokers that come back with some hundred partitions while records are written to all of them.
+    /// Brokers that restart with several hundred partitions, all under load.
     @Suite struct ManyPartitionsTests {
         private static let partitions = 300
 
@@ -28,8 +28,8 @@ extension ClusterTests {
                     written += count
                 }
                 try write(3_000)
-                // One dies, and some of its logs are gone when it starts again; one dies anew while it opens
-                // its logs; one stops in order.
+                // One broker crashes and loses some logs, one crashes again while opening its logs, and one shuts down
+                // cleanly.
                 try await cluster.kill(1)
                 let data = try cluster.node(1).dataDir
                 for number in 0..<10 {

@@ -3,7 +3,7 @@ import Testing
 
 extension ClusterTests {
     @Suite struct MetadataCommandTests {
-        /// What `metadata dump --output json` prints a line of.
+        /// One line of `metadata dump --output json`.
         private struct Record: Decodable, Equatable {
             var offset: Int
             var epoch: Int
@@ -55,7 +55,7 @@ extension ClusterTests {
             let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
             let segment = try #require(names.first { $0.hasSuffix(".log") })
             let snapshot = try #require(names.first { $0.hasSuffix(".checkpoint") })
-            // A copy, as the original grows.
+            // Use a copy, because the original is still growing.
             let copy = cluster.directory.appendingPathComponent(segment)
             try FileManager.default.copyItem(
                 at: folder.appendingPathComponent(segment), to: copy)
@@ -126,7 +126,7 @@ extension ClusterTests {
                 let serving = try await cluster.failure("cluster", "unregister", "2")
                 #expect(serving.contains("INVALID_REQUEST"), "\(serving)")
                 try await cluster.terminate(2)
-                try await eventually("broker 2 is forgotten") {
+                try await eventually("broker 2 is unregistered") {
                     let result = try await RunningProcess.run(
                         Cluster.binary,
                         ["cluster", "unregister", "2", "--bootstrap", cluster.bootstrap],

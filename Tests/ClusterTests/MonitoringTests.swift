@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Suite("How a cluster is watched") struct MonitoringTests {
+    @Suite("Monitoring") struct MonitoringTests {
         private struct Page {
             var status: Int
             var text: String
@@ -22,7 +22,7 @@ extension ClusterTests {
             return Page(status: status, text: String(result.output[..<end]))
         }
 
-        /// The names of metrics in a text, without what Prometheus adds to those of histograms.
+        /// Returns the metric names in a text, without Prometheus's histogram suffixes.
         private func names(in text: some StringProtocol) -> Set<String> {
             Set(
                 text.split { !($0.isLetter || $0.isNumber || $0 == "_") }
@@ -38,7 +38,7 @@ extension ClusterTests {
                 .flatMap { Double($0.dropFirst(line.count + 1)) }
         }
 
-        @Test("A node says whether it serves, whether it may be stopped, and what it measures")
+        @Test("A node reports its readiness, whether it is safe to stop, and its metrics")
         func pages() async throws {
             try await Cluster.with(controllers: 3, brokers: 3) { cluster in
                 let nodes = try cluster.nodes()
@@ -62,7 +62,7 @@ extension ClusterTests {
                         try await get("/safe-to-stop", at: node.port, on: cluster).status == 200
                     }
                 }
-                // All records may have gone to one partition, whose leader alone has counted them.
+                // All records may have gone to one partition, and only its leader counts them.
                 let third = try await get("/metrics", at: try cluster.node(3).port, on: cluster)
                 try await cluster.kill(3)
                 let first = try cluster.node(1)
@@ -83,9 +83,9 @@ extension ClusterTests {
                                 contentsOf: folder.appendingPathComponent(file), encoding: .utf8)))
                 }
                 used.subtract(names(in: third.text))
-                // Only with TLS; `Security` checks it.
+                // Exported only with TLS; `Security` checks it.
                 used.remove("millrace_certificate_expiry_timestamp_seconds")
-                // Some are there only when disks and groups have been looked at.
+                // Some metrics appear only after the first scan of disks and groups.
                 var lacking = 0.0
                 try await eventually("everything is served that Deploy uses: \(used.sorted())") {
                     for node in nodes where node.id != 3 {
@@ -109,7 +109,7 @@ extension ClusterTests {
                 let group = ReadingGroup(cluster, reading: "t", "--from-beginning")
                 let member = try group.join()
                 try await group.awaitMembers(1)
-                // It keeps its partitions until its session ends, and commits nothing.
+                // The suspended member keeps its partitions until its session expires, and commits nothing.
                 member.send(SIGSTOP)
                 defer { member.send(SIGKILL) }
                 try group.write(100)
@@ -121,7 +121,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("Health does not say that all is well while a node does not respond")
+        @Test("The health check fails while a node is unresponsive")
         func unresponsiveNode() async throws {
             // The session outlasts the test, so that only the missing response shows.
             let settings = ["broker.session.timeout.ms=120000"]
@@ -137,7 +137,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("What is logged changes while a node runs, and names the client's trace")
+        @Test("Log levels change at runtime, and logs include the client's trace id")
         func logs() async throws {
             try await Cluster.with(
                 controllers: 1, brokers: 1, settings: ["log.format=json"]

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Partitions that get other brokers, and topics that get more partitions, while they are in use.
+    /// Partition reassignment and topic expansion under load.
     @Suite struct PartitionMoveTests {
         private struct Line: Decodable {
             var partition: Int
@@ -31,7 +31,7 @@ extension ClusterTests {
             }
         }
 
-        /// Every line is there once, and in each partition in the order in which it was written.
+        /// Checks that every line is present exactly once, and in order within its partition.
         private func check(_ count: Int, in cluster: Cluster) async throws {
             let output = try await cluster.millrace(
                 "consume", "t", "--from-beginning", "--exit-at-end", "--format", "json",
@@ -64,7 +64,7 @@ extension ClusterTests {
                 let lines = try Lines(cluster)
                 try lines.write(20_000)
                 let before = try await cluster.describe("t").partitions
-                // Commands begin with broker 1, so others are killed.
+                // Broker 1 is the bootstrap server, so only other brokers are killed.
                 let moved = try #require(before.first { $0.leader != 1 })
                 let source = try #require(moved.leader)
                 let target = try #require(moved.replicas.last { $0 != 1 })
@@ -98,11 +98,11 @@ extension ClusterTests {
                 #expect(
                     after.allSatisfy { !$0.replicas.contains(source) && $0.replicas.count == 3 })
                 try await check(lines.count, in: cluster)
-                // Its logs go, because it is known that they were taken away.
+                // The logs are deleted, because the metadata shows that they were reassigned.
                 try await eventually(within: .seconds(30), "broker \(source) has no log left") {
                     try folders(of: "t", on: source, cluster).isEmpty
                 }
-                // It stays cordoned, and so a new topic finds three brokers.
+                // The broker stays cordoned, so a new topic is placed on the other three.
                 try await cluster.millrace("topic", "create", "u", "--partitions", "4")
                 #expect(
                     try await cluster.describe("u").partitions.allSatisfy {
@@ -147,7 +147,7 @@ extension ClusterTests {
                 let lines = try Lines(cluster)
                 try lines.write(1_000)
                 // On a busy machine the drain may be over before the status is known.
-                try await eventually(within: .seconds(120), "it is under way") {
+                try await eventually(within: .seconds(120), "the drain is in progress") {
                     try await status(cluster).throttle == 1_000_000 || !command.isRunning
                 }
                 while command.isRunning, lines.count < 20_000 {
@@ -158,12 +158,12 @@ extension ClusterTests {
                 let time = ContinuousClock.now - start
                 #expect(result.exitCode == 0, "\(result.errors)")
                 #expect(result.output.contains("B/s"), "\(result.output)")
-                // Three brokers share the work; each may have been a little ahead of its rate. That it takes longer on
-                // a busy machine proves nothing.
+                // Three brokers share the work, and each may slightly exceed its rate. There is no upper bound, because
+                // a busy machine can be slower.
                 #expect(time > .milliseconds(plan.bytes / 3_000 * 8 / 10))
                 try await lines.finish()
                 try await check(lines.count, in: cluster)
-                try await eventually("nothing is under way, and the throttle is gone") {
+                try await eventually("the drain is complete and the throttle removed") {
                     let after = try await status(cluster)
                     return after.throttle == nil && after.partitions.isEmpty
                 }
@@ -233,7 +233,7 @@ extension ClusterTests {
                 let lines = try Lines(cluster)
                 try lines.write(20_000)
                 let new = try await cluster.startBroker(9)
-                // It takes half a minute, most of which is waiting for brokers to be there to stay.
+                // This takes about 30 seconds, mostly waiting for the set of brokers to be stable.
                 try await eventually(within: .seconds(120), "broker 9 has its share") {
                     try lines.write(500)
                     let partitions = try await cluster.describe("t").partitions
@@ -246,7 +246,7 @@ extension ClusterTests {
                         "cluster", "--balance", as: Balance.self)
                     return balance.brokers.map(\.replicas) == [9, 9, 9, 9]
                 }
-                try await eventually(within: .seconds(60), "the load is told") {
+                try await eventually(within: .seconds(60), "the load is reported") {
                     let hot = try await cluster.millrace("topic", "hot", as: Hot.self)
                     return hot.topics.first?.topic == "t" && hot.recordsRead ?? 0 > 0
                 }

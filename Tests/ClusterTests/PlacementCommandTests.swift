@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// The commands by which an operator places partitions by hand, and finds those that lack something.
+    /// The commands that assign replicas manually and list unhealthy partitions.
     @Suite struct PlacementCommandTests {
         private struct Listing: Decodable {
             struct Partition: Decodable { var partition: Int }
@@ -22,7 +22,7 @@ extension ClusterTests {
         }
 
         @Test func anOperatorPlacesPartitionsAndFindsThoseThatLackSomething() async throws {
-            // Nothing moves by itself, so that every change is the work of a command.
+            // Disable automatic balancing, so that only commands cause changes.
             let settings = ["auto.balance.enable=false", "auto.leader.rebalance.enable=false"]
             try await Cluster.with(brokers: 3, settings: settings) { cluster in
                 try await cordonAndRebalance(cluster)
@@ -43,7 +43,7 @@ extension ClusterTests {
             let placed: [[Int]] = try await replicas(cluster)
             #expect(placed == [[1], [1], [1]])
             for broker in ["2", "3"] { try await cluster.millrace("cluster", "uncordon", broker) }
-            // The broker that is asked for the plan may not have heard yet that the others are uncordoned.
+            // The broker that computes the plan may not know yet that the others are uncordoned.
             try await eventually(within: .seconds(60), "each broker has a partition") {
                 try await cluster.millrace("partition", "reassign", "--rebalance")
                 let brokers = try await replicas(cluster).flatMap { $0 }
@@ -86,7 +86,7 @@ extension ClusterTests {
                     .contains("No matching partitions are pinned")
             }
             try await awaitPinned("0,1")
-            // An assignment pins its partition also where nothing has to move.
+            // An assignment pins its partition even if no replica moves.
             try await cluster.millrace("partition", "reassign", "t:2", "--to", "3")
             try await awaitPinned("0,1,2")
         }
@@ -100,7 +100,7 @@ extension ClusterTests {
                     try await listed("topic", "list", flag, cluster) == partitions
                 }
             }
-            // Without a config each partition has the default for its own number of replicas.
+            // Without the config, each partition uses the default for its replication factor.
             try await cluster.millrace(
                 "topic", "alter", "t", "--delete-config", "min.insync.replicas")
             try await eventually(within: .seconds(60), "one of two replicas is enough") {
@@ -108,7 +108,7 @@ extension ClusterTests {
             }
         }
 
-        /// The partition has no leader to copy from, so that its move can't end before it is cancelled.
+        /// The partition has no leader to copy from, so its reassignment cannot complete before it is cancelled.
         private func beginAMoveAndCancelIt(_ cluster: Cluster) async throws {
             try await cluster.millrace("partition", "reassign", "t:2", "--to", "1", "--no-wait")
             try await eventually(within: .seconds(60), "the move is under way") {

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// What `millrace produce` makes of its input.
+    /// How `millrace produce` parses its input.
     @Suite struct ProduceCommandTests {
         private func produce(
             _ cluster: Cluster, _ input: Data, _ arguments: String...
@@ -15,7 +15,7 @@ extension ClusterTests {
             return try await process.wait()
         }
 
-        /// All records as lines of JSON without their topic, sorted, since partitions come mixed.
+        /// Returns all records as JSON lines without their topic, sorted because partitions are interleaved.
         private func records(of topic: String, in cluster: Cluster) async throws -> [String] {
             try await cluster.millrace(
                 "consume", topic, "--from-beginning", "--exit-at-end", "--format", "json"

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// A producer with many batches under way, while one leader after the other is killed.
+    /// A producer with many batches in flight, while leaders are killed repeatedly.
     @Suite struct ProducerFaultTests {
         private struct Line: Decodable {
             var partition: Int
@@ -13,7 +13,7 @@ extension ClusterTests {
             ProcessInfo.processInfo.environment[name].flatMap { Int($0) } ?? usual
         }
 
-        /// `PRODUCER_ROUNDS=20 PRODUCER_RECORDS=200000` is for a thorough look.
+        /// Set `PRODUCER_ROUNDS=20 PRODUCER_RECORDS=200000` for a longer run.
         @Test(.timeLimit(.minutes(60)))
         func everyRecordIsThereOnceAndInOrderHoweverOftenLeadersDie() async throws {
             let count = Self.setting("PRODUCER_RECORDS", 30_000)
@@ -32,7 +32,7 @@ extension ClusterTests {
         private func produce(
             _ count: Int, to topic: String, in cluster: Cluster, kills: Int
         ) async throws {
-            // Small batches, so that five are under way most of the time.
+            // Small batches keep five in flight most of the time.
             let producer = try cluster.begin("produce", topic, "--batch-bytes", "2000")
             let part = count / (2 * kills)
             var next = 0
@@ -69,7 +69,7 @@ extension ClusterTests {
             for text in output.split(separator: "\n") {
                 let line = try decoder.decode(Line.self, from: Data(text.utf8))
                 let number = try #require(Int(line.value))
-                // Rising numbers are in order, and none is there twice.
+                // Strictly increasing numbers rule out both reordering and duplicates.
                 try #require(number > newest[line.partition, default: -1], "\(line)")
                 newest[line.partition] = number
                 found += 1

@@ -28,7 +28,7 @@ extension ClusterTests {
                 let own = replicas.replicas.first { $0.id == 1004 }
                 #expect(own?.directoryId == fourth.directoryID)
                 #expect(own?.status == "follower")
-                // Once more changes nothing; from elsewhere it would be another controller.
+                // Repeating the command changes nothing; another address would mean a different controller.
                 try await cluster.millrace("quorum", "add-voter", fourth.voter)
                 let elsewhere = try await cluster.failure(
                     "quorum", "add-voter", "1004@127.0.0.1:1", "--timeout", "3")
@@ -65,7 +65,7 @@ extension ClusterTests {
         }
 
         @Test func aQuorumOfOneGrowsToThreeAndSurvivesItsFirst() async throws {
-            // They outlive the cluster, whose brokers need a quorum to leave in order.
+            // These controllers outlive the cluster, whose brokers need a quorum to shut down cleanly.
             var others: [Cluster.OwnController] = []
             try await Cluster.with(controllers: 1) { cluster in
                 try await cluster.millrace("topic", "create", "early")
@@ -113,7 +113,7 @@ extension ClusterTests {
                 try await cluster.millrace("quorum", "add-voter", voter)
                 #expect(try await voters(cluster) == [1001, 1002, 1003])
 
-                // It counts: without it there were no majority now.
+                // The new voter counts: without it there would be no majority now.
                 try await cluster.kill(1001)
                 try await cluster.millrace("topic", "create", "without-the-first")
                 try cluster.restart(1001)

@@ -2,9 +2,9 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// The metadata quorum under faults, with admin calls going on that must not notice.
+    /// Quorum faults, which must not affect concurrent admin requests.
     @Suite struct QuorumFaultTests {
-        /// What `topic list --output json` answers.
+        /// The output of `topic list --output json`.
         private struct TopicList: Decodable {
             struct Topic: Decodable {
                 var name: String
@@ -13,9 +13,9 @@ extension ClusterTests {
             var topics: [Topic]
         }
 
-        /// Creates one topic after the other for as long as `body` runs; answers their names.
+        /// Creates topics one at a time while `body` runs, and returns their names.
         ///
-        /// Each call is made once: what can be retried, the client library has to retry.
+        /// Each command runs once, so any retries are up to the client library.
         private func creatingTopics(
             on cluster: Cluster, while body: () async throws -> Void
         ) async throws -> [String] {
@@ -38,7 +38,7 @@ extension ClusterTests {
             #expect(missing.isEmpty)
         }
 
-        /// Waits until a voter follows, or leads, from now on.
+        /// Waits until a voter has caught up after this moment, as follower or leader.
         private func awaitVoter(_ id: Int, on cluster: Cluster) async throws {
             let now = Date().timeIntervalSince1970 * 1000
             try await eventually("controller \(id) has caught up") {
@@ -82,7 +82,7 @@ extension ClusterTests {
             try await Cluster.with(controllers: 3, brokers: 1) { cluster in
                 let before = try await cluster.quorum()
                 try cluster.send(SIGSTOP, to: before.leaderId)
-                // Brokers find the new one, and what it decides stays.
+                // Brokers find the new leader, and its changes persist.
                 try await cluster.millrace("topic", "create", "asleep")
                 let during = try await cluster.quorum()
                 #expect(during.leaderId != before.leaderId)
@@ -91,7 +91,7 @@ extension ClusterTests {
                 try await awaitVoter(before.leaderId, on: cluster)
                 try await cluster.millrace("topic", "create", "awake")
                 try await checkTopics(["asleep", "awake"], on: cluster)
-                // The sleeper neither led again nor made the others elect.
+                // The suspended controller neither regained leadership nor caused an election.
                 let after = try await cluster.quorum()
                 #expect(after.leaderId == during.leaderId)
                 #expect(after.leaderEpoch == during.leaderEpoch)
@@ -134,7 +134,7 @@ extension ClusterTests {
     }
 }
 
-/// Admin calls, one after the other, until it is told to stop.
+/// Sends admin requests one at a time until it is stopped.
 private final class TopicLoad: @unchecked Sendable {
     // Sendable: `isStopped` is under the lock, and the cluster only starts client processes here.
     private let cluster: Cluster
@@ -161,8 +161,7 @@ private final class TopicLoad: @unchecked Sendable {
 }
 
 extension Cluster {
-    /// Whether a voter holds nearly all that the leader has, by a fetch after `time`, in milliseconds
-    /// since 1970.
+    /// Whether a voter has nearly caught up with a fetch after `time`, in milliseconds since 1970.
     fileprivate func isCaughtUp(_ id: Int, since time: Double) async throws -> Bool {
         struct Replication: Decodable {
             struct Replica: Decodable {

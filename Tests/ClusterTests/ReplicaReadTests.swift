@@ -37,10 +37,10 @@ extension ClusterTests {
                     }
                 }
                 try await write(for: .seconds(2))
-                // One follower after the other, then the leader, whose readers are elsewhere, too.
+                // Each follower in turn, then the leader, which also affects consumers of other replicas.
                 let leader = try #require(try await cluster.describe("t").partitions[0].leader)
                 for broker in (1...3).filter({ $0 != leader }) + [leader] {
-                    // Past its session, so that it leaves the in-sync replicas.
+                    // Longer than the session timeout, so that the broker leaves the ISR.
                     try cluster.send(SIGSTOP, to: broker)
                     try await write(for: .seconds(5))
                     try cluster.send(SIGCONT, to: broker)
@@ -79,7 +79,7 @@ extension ClusterTests {
             }
         }
 
-        /// L25, P21: the follower is cut off because its leader stands still.
+        /// L25, P21: the follower falls behind because its leader is suspended.
         @Test func aReadWithAMinimumOffsetWaitsAtAFollowerAndGetsNothingOlder() async throws {
             try await Cluster.with(controllers: 1, brokers: 3) { cluster in
                 try await cluster.millrace(
@@ -122,7 +122,7 @@ extension ClusterTests {
                     "topic", "create", "t", "--partitions", "1", "--replication-factor", "3")
                 let leader = try #require(try await cluster.describe("t").partitions[0].leader)
                 for rack in 1...3 {
-                    try await eventually("a word on rack r\(rack)") {
+                    try await eventually("rack r\(rack) has a replica") {
                         let answer = try await cluster.curl(
                             "Broker/Fetch", #"{"topic": "t", "offset": "0", "rack": "r\#(rack)"}"#,
                             broker: leader)

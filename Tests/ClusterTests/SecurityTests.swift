@@ -2,9 +2,9 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// Clusters with TLS, users, rules and quotas, as clients that are not ours meet them.
+    /// Clusters with TLS, users, ACLs and quotas, tested with third-party clients.
     @Suite(.enabled(if: RunningProcess.python != nil)) struct SecurityTests {
-        /// Each is a function of `Security/scenarios.py`, with a cluster of its own.
+        /// Each argument names a function in `Security/scenarios.py`, which starts its own cluster.
         @Test(arguments: [
             "nothing_is_served_that_is_not_allowed",
             "every_way_to_sign_in_works_until_it_is_taken_away",

@@ -4,7 +4,7 @@ import NIOCore
 import Testing
 
 extension ClusterTests {
-    /// Queues through the library, the command line, Python and curl.
+    /// Share groups through the library, the command line, Python and curl.
     @Suite struct ShareGroupTests {
         private func next(_ worker: Worker) async throws -> AcquiredRecord {
             var acquired: [AcquiredRecord] = []

@@ -2,11 +2,11 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    /// A follower that stands still while records are written.
+    /// A follower that is suspended under load.
     @Suite struct SlowFollowerTests {
-        @Test("D12: writes go on without a follower that is stopped, and it comes back")
+        @Test("D12: writes continue while a follower is suspended, and it rejoins later")
         func aStoppedFollowerHoldsNobodyUp() async throws {
-            // Neither its session nor its lag time ends before the test does.
+            // The session timeout and the maximum replica lag both outlast the test.
             try await Cluster.with(
                 brokers: 3,
                 settings: ["broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"]
@@ -24,7 +24,7 @@ extension ClusterTests {
                     try await cluster.describe("t").partitions[0].isr.count == 3
                 }
                 let leader = try await cluster.describe("t").partitions[0].leader
-                // Commands ask the first broker.
+                // Commands bootstrap from the first broker.
                 let follower = try #require([2, 3].first { $0 != leader })
                 try cluster.send(SIGSTOP, to: follower)
                 defer { try? cluster.send(SIGCONT, to: follower) }
@@ -33,7 +33,7 @@ extension ClusterTests {
                     try await Task.sleep(for: .milliseconds(100))
                 }
                 try producer.closeInput()
-                // All is acknowledged while the follower still stands.
+                // All writes are acknowledged while the follower is still suspended.
                 let result = try await producer.wait(within: .seconds(120))
                 #expect(result.exitCode == 0, "\(result.errors)")
                 #expect(try await !cluster.describe("t").partitions[0].isr.contains(follower))

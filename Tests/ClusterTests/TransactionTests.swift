@@ -42,7 +42,7 @@ extension ClusterTests {
                     let listed = try await cluster.millrace(
                         "transaction", "list", "--topic", "accounts")
                     #expect(listed.contains("transfers-1"))
-                    try await eventually("the topic names who holds its readers back") {
+                    try await eventually("the topic lists the open transaction") {
                         try await cluster.millrace("topic", "describe", "accounts").contains(
                             "'transfers-1'")
                     }
@@ -50,7 +50,7 @@ extension ClusterTests {
                     #expect(
                         await code { try await producer.commit(halted) } == .invalidProducerEpoch)
 
-                    // Another process commits what this one has prepared; once more does not touch the next one.
+                    // Another process commits the prepared transaction; repeating that must not affect the next one.
                     let prepared = try #require(
                         try await producer.prepare { try await $0.submit(record("resumed")) })
                     let heir = try TransactionalProducer(
@@ -79,7 +79,7 @@ extension ClusterTests {
         @Test func curlAppendsOnlyIfAndInTransactions() async throws {
             try await Cluster.with(brokers: 2, settings: Cluster.smallInternalTopics) { cluster in
                 try await cluster.millrace("topic", "create", "t", "--partitions", "1")
-                // Each broker in turn, so that some of the calls are passed on.
+                // Use each broker in turn, so that some requests are forwarded.
                 var turn = 0
                 func produce(_ value: String, _ terms: String) async throws -> CurlAnswer {
                     turn += 1
@@ -129,9 +129,9 @@ extension ClusterTests {
             }
         }
 
-        /// `TRANSACTION_KILLS=60` is for a thorough look.
+        /// Set `TRANSACTION_KILLS=60` for a longer run.
         @Test(
-            "E6, E7, E10: each input has its effect once, while brokers are killed and members replaced",
+            "E6, E7, E10: each input is processed once despite broker crashes and replaced members",
             .timeLimit(.minutes(30)))
         func transformation() async throws {
             let kills =

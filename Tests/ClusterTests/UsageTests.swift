@@ -76,7 +76,7 @@ extension ClusterTests {
             #expect(help.contains("[<security options>]"), "\(help)")
         }
 
-        /// Runs `storage format` for a node whose data lies in `name` of `directory`.
+        /// Runs `storage format` for a node whose data is in `directory/name`.
         private func format(
             _ name: String, role: String = "controller", in directory: URL, _ arguments: String...
         ) async throws -> RunningProcess.Result {
@@ -155,7 +155,7 @@ extension ClusterTests {
                 "/bin/sh", ["-c", "'\(Cluster.binary)' \(command) >/dev/full"], in: directory)
             #expect(full.exitCode == 1)
             #expect(full.errors.contains("can't write the output"), "\(full.errors)")
-            // A reader who has had enough is none.
+            // A closed pipe is not a failure.
             let cut = try await RunningProcess.run(
                 "/bin/sh", ["-c", "'\(Cluster.binary)' \(command) | true"], in: directory)
             #expect(cut.exitCode == 0 && cut.errors.isEmpty, "\(cut.errors)")

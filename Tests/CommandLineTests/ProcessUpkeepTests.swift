@@ -3,7 +3,7 @@ import Testing
 
 @testable import CommandLine
 
-/// What a process does for those who run it.
+/// Log rotation and systemd notification.
 @Suite struct ProcessUpkeepTests {
     @Test func aFullLogTakesThePlaceOfTheOldOne() throws {
         let directory = FileManager.default.temporaryDirectory

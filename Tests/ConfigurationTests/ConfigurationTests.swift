@@ -17,7 +17,7 @@ private func load(
         overrides: overrides)
 }
 
-/// The line a start would print; "started" if nothing is wrong.
+/// Returns the startup error message, or "started" if the configuration is valid.
 private func complaint(
     _ properties: String?, environment: [String: String] = [:], set overrides: [String] = []
 ) -> String {
@@ -91,7 +91,7 @@ private func complaint(
         #expect(try load(broker).segmentAge == .seconds(7 * 24 * 3600))
         #expect(try load(broker + "log.roll.hours=1").segmentAge == .seconds(3600))
         #expect(try load(broker + "log.roll.hours=1\nlog.roll.ms=5").segmentAge == .milliseconds(5))
-        // What is printed is what counts.
+        // The effective value is printed.
         let settings = try load(broker + "log.retention.hours=2").settings
         #expect(settings.first { $0.key.name == "log.retention.ms" }?.value == "7200000")
         #expect(

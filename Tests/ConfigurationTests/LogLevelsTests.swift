@@ -2,7 +2,7 @@ import Testing
 
 @testable import Configuration
 
-@Suite("How much is logged")
+@Suite("Log levels")
 struct LogLevelsTests {
     @Test func partsHaveTheirOwnLevelsAndAllElseTheGeneralOne() throws {
         let levels = try #require(LogLevels("WARNING, replicas=debug"))

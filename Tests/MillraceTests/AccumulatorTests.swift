@@ -166,7 +166,7 @@ internal import Testing
         accumulator.add("t", partition: 0, value: "stuck")
         accumulator.add("t", partition: 0, value: "stuck")
         accumulator.add("t", partition: 0, value: "stuck")
-        _ = try #require(accumulator.take())  // Under way, and never answered.
+        _ = try #require(accumulator.take())  // In flight, with no response.
         for _ in 0..<2 { accumulator.add("t", value: "a") }
         #expect(try #require(accumulator.take()).queueID.partition == 1)
     }
@@ -214,7 +214,7 @@ extension NIODeadline {
     static let testStart = NIODeadline.uptimeNanoseconds(1_000_000_000)
 }
 
-/// An accumulator behind a reference, since `#expect` can't change a value.
+/// Wraps an accumulator in a class, because `#expect` cannot mutate a value.
 final class TestAccumulator {
     private var accumulator: Accumulator
 
@@ -262,7 +262,7 @@ final class TestAccumulator {
         accumulator.takeReady(now: now)
     }
 
-    /// Nothing of the partition is under way any more.
+    /// Marks the partition as having no batches in flight.
     @discardableResult
     func finish(_ lane: Accumulator.Lane) -> Bool { setRoom(.anything, of: lane) }
 

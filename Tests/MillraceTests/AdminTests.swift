@@ -212,7 +212,7 @@ internal import Testing
     }
 }
 
-/// One node that answers as a test says, and keeps what it was asked last.
+/// A node with scripted responses, which records the last request.
 private final class FakeNode: Sendable {
     private typealias Handler = @Sendable (ServerCall) -> Void
     private let handlers = Mutex<[String: Handler]>([:])

@@ -2,7 +2,7 @@ import Testing
 
 @testable internal import Millrace
 
-/// What a survey concludes from the answers of single nodes.
+/// How the cluster's status is derived from the responses of individual nodes.
 @Suite struct ClusterSurveyTests {
     private func voter(_ id: Int32, heardMs: Int64? = nil) -> NodeReport.Voter {
         NodeReport.Voter(

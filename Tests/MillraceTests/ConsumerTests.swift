@@ -60,7 +60,7 @@ internal import Testing
                 partitions: [ConsumerAssignment(topic: "t", partition: 0, start: .latest)])
             var iterator = consumer.makeAsyncIterator()
             async let first = iterator.next()
-            // Nothing tells when the start has been looked up, so keep the log moving until it is.
+            // The test cannot see when the start offset is resolved, so keep producing until then.
             let producer = try Producer(client: client)
             var sent: [String] = []
             repeat {
@@ -78,7 +78,7 @@ internal import Testing
     @Test func aRecordThatComesWhileItsTimeIsLookedUpIsRead() async throws {
         try await FakeCluster.with { cluster, client in
             for value in ["old", "new", "newer"] { try await Self.fill(client, [value]) }
-            // The second one came when nobody had found any, and before it was asked where the partition ends.
+            // The second record arrives between the empty timestamp lookup and the end offset lookup.
             cluster.state.withLock { $0.offsetsByTime = [nil, 1] }
             #expect(try await Self.read(client, from: .timestamp(5), count: 2) == ["new", "newer"])
             cluster.state.withLock { $0.offsetsByTime = [nil, nil] }
@@ -136,7 +136,7 @@ internal import Testing
                     await cluster.kill(2)
                     cluster.moveLeader(to: 3)
                 case 8:
-                    // The leader does not answer a fetch, and is then replaced.
+                    // The leader does not respond to a fetch, and is then replaced.
                     cluster.state.withLock { $0.fetchFaults = [.silence] }
                     Task {
                         while cluster.state.withLock({ !$0.fetchFaults.isEmpty }) {

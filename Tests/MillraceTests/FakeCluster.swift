@@ -12,14 +12,14 @@ internal import Synchronization
 
 @testable internal import Millrace
 
-/// Brokers in this process that share one log a partition, and fail when told to.
+/// In-process brokers that share one log per partition, with injectable faults.
 final class FakeCluster: Sendable {
-    /// What happens to one produce or fetch request instead of success.
+    /// A fault injected into one produce or fetch request.
     enum Fault: Sendable {
         case refuse(Failure)
-        /// The records are appended, and the caller is told of a failure.
+        /// The records are appended, but the response is an error.
         case appendThenRefuse(Failure)
-        /// No answer at all.
+        /// No response is sent.
         case silence
     }
 
@@ -28,7 +28,7 @@ final class FakeCluster: Sendable {
         var epoch: LeaderEpoch = 0
         /// Batches with their offsets stamped.
         var batches: [ByteBuffer] = []
-        /// What lies before it was deleted.
+        /// The log start offset.
         var start: Offset = 0
         var end: Offset = 0
         var producers = ProducerStates()
@@ -37,37 +37,36 @@ final class FakeCluster: Sendable {
     struct State: Sendable {
         var topic = "t"
         var partitions: [Partition] = []
-        /// Taken one after another by the produce requests that come in, then none.
+        /// Faults for the next produce requests, one each.
         var produceFaults: [Fault] = []
         var fetchFaults: [Fault] = []
-        /// Taken one after another by those who ask for the first record since some time; then all are young.
+        /// Results for the next timestamp lookups, one each; after that, every record matches.
         var offsetsByTime: [Offset?] = []
-        /// Of each fetch: the partition, and how long it might wait for records.
+        /// The partition and maximum wait of each fetch.
         var fetches: [(partition: Int32, maxWaitMs: Int32)] = []
-        /// Of each fetch: who got it.
+        /// The broker that received each fetch.
         var readers: [NodeID] = []
-        /// The brokers that leaders name to readers, by the readers' racks.
+        /// The preferred read replica, by consumer rack.
         var suggestions: [String: NodeID] = [:]
         var isr: [NodeID]?
-        /// How far a replica that follows knows the partition to be committed, where that is not all.
+        /// The high watermarks of followers that lag behind.
         var behind: [NodeID: Offset] = [:]
-        /// Replicas that answer no fetches.
+        /// Replicas that do not respond to fetches.
         var silent: Set<NodeID> = []
         /// Runs after each produce request, so that a test can change the cluster at that point.
         var afterProduce: (@Sendable (inout State) -> Void)?
-        /// Of each produce request: who got it, how many bytes of batches, and how many of these.
+        /// The broker, size in bytes and batch count of each produce request.
         var produces: [(broker: NodeID, bytes: Int, batches: Int)] = []
         var largestBatch = Int.max
-        /// Brokers that neither controllers nor other brokers can reach, each with the metadata that it had
-        /// before.
+        /// Brokers isolated from controllers and other brokers, each with its stale metadata.
         var cutOff: [NodeID: [Partition]] = [:]
-        /// Whether any controller is there to confirm the others.
+        /// Whether a controller is available to confirm the other brokers' metadata.
         var hasController = true
         var nextProducerID: Int64 = 0
-        /// What a refusal says of the partition's leader; by default nothing, as in older releases.
+        /// The leader hint in error responses; by default none, as in older releases.
         var namedLeader: (@Sendable (Partition) -> CurrentLeader?)?
         var metadataRequests = 0
-        /// What answers about metadata say of the partitions, if that is not how they are.
+        /// The partitions in metadata responses, if they should differ from the actual state.
         var described: [Partition]?
 
         /// The partitions as the broker knows them.
@@ -122,7 +121,7 @@ final class FakeCluster: Sendable {
         try result.get()
     }
 
-    /// Starts the broker, or starts it again where it was.
+    /// Starts the broker, or restarts it on its previous port.
     func start(_ id: NodeID) async throws {
         var router = Router()
         router.register("/millrace.v1.Broker/Metadata") { self.metadata($0, at: id) }
@@ -145,7 +144,7 @@ final class FakeCluster: Sendable {
         await servers.withLock { $0.removeValue(forKey: id) }?.stop(grace: .zero)
     }
 
-    /// Has refusals name the leader from now on.
+    /// Adds leader hints to error responses from now on.
     func nameLeaders() {
         let ports = ports.withLock { $0 }
         state.withLock { state in
@@ -159,7 +158,7 @@ final class FakeCluster: Sendable {
         }
     }
 
-    /// Lets clients alone reach the broker.
+    /// Isolates the broker from everything but clients.
     func cutOff(_ broker: NodeID) {
         state.withLock { $0.cutOff[broker] = $0.partitions }
     }
@@ -226,7 +225,7 @@ final class FakeCluster: Sendable {
             defer { state.afterProduce?(&state) }
             let count = (try? RecordBatches.headers(of: batches))?.count ?? 0
             state.produces.append((broker, batches.readableBytes, count))
-            // Its followers are out of reach, so that nothing is acknowledged.
+            // The followers are unreachable, so nothing is acknowledged.
             if state.cutOff[broker] != nil { return nil }
             let index = Int(request.partition)
             guard state.partitions[index].leader == broker else {
@@ -268,7 +267,7 @@ final class FakeCluster: Sendable {
             state.nextProducerID += 1
             return state.nextProducerID
         }
-        guard let id else { return call.fail(Failure(.notController, "nobody gives ids now")) }
+        guard let id else { return call.fail(Failure(.notController, "no producer ids available")) }
         var answer = WireInitProducerIdResponse()
         answer.producerID = id
         call.respond(answer)
@@ -286,7 +285,7 @@ final class FakeCluster: Sendable {
             }
             if partition.leader != broker {
                 if let end = state.behind[broker] { partition.forget(from: end) }
-                // Nobody waits here for what is not there yet.
+                // This fake does not wait for offsets beyond the log end.
                 guard max(request.offset + 1, request.minHighWatermark) <= partition.end.rawValue
                 else {
                     guard state.behind[broker] == nil else {
@@ -320,7 +319,7 @@ final class FakeCluster: Sendable {
         }
         switch outcome {
         case .success(let answer) where answer.recordBatches.isEmpty:
-            // As a broker does, wait a little before saying that there is nothing.
+            // Delay an empty response, as a real broker does.
             call.eventLoop.scheduleTask(in: .milliseconds(2)) { call.respond(answer) }
         case .success(let answer): call.respond(answer)
         case .failure(let error): call.fail(error)
@@ -361,7 +360,7 @@ extension FakeCluster.Partition {
         epoch = epoch.next
     }
 
-    /// Appends what is not there yet, and tells where the first batch is.
+    /// Appends the batches that are not duplicates, and returns the offset of the first batch.
     mutating func append(
         _ buffer: ByteBuffer, _ headers: [RecordBatchHeader]
     ) throws(ProducerError) -> Offset {
@@ -382,7 +381,7 @@ extension FakeCluster.Partition {
         return base
     }
 
-    /// Is as it was when it ended there, or with the last whole batch before.
+    /// Truncates the log to `end`, or to the preceding batch boundary.
     mutating func forget(from end: Offset) {
         batches.removeAll { batch in
             (try? RecordBatchHeader(batch, at: batch.readerIndex)).map { $0.nextOffset > end }
@@ -392,7 +391,7 @@ extension FakeCluster.Partition {
         self.end = last?.nextOffset ?? start
     }
 
-    /// Where the records of leader epochs up to this one end.
+    /// Returns the end offset of a leader epoch.
     func end(of epoch: LeaderEpoch) -> Offset {
         let headers = batches.compactMap { try? RecordBatchHeader($0, at: $0.readerIndex) }
         return headers.last { $0.leaderEpoch <= epoch }?.nextOffset ?? 0

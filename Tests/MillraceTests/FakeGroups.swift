@@ -7,10 +7,9 @@ internal import RPC
 internal import SwiftProtobuf
 internal import Synchronization
 
-/// The groups of a `FakeCluster`: a coordinator's real decisions without a log, as if each step were committed at
-/// once.
+/// The group coordinator of a `FakeCluster`: the real state machine without a log, so every step commits at once.
 ///
-/// All calls come on the cluster's one event loop.
+/// All calls arrive on the cluster's single event loop.
 final class FakeGroups: Sendable {
     struct Commit: Hashable, Sendable {
         var member: String
@@ -23,12 +22,12 @@ final class FakeGroups: Sendable {
         fileprivate var streams: [MemberStream: ServerCall] = [:]
         fileprivate var calls: [CallNumber: @Sendable (Result<GroupAnswer, Failure>) -> Void] = [:]
         fileprivate var lastNumber: UInt64 = 0
-        /// All that were accepted, in order.
+        /// The accepted commits, in order.
         var commits: [Commit] = []
         fileprivate var commitFaults: [Failure] = []
-        /// The broker that coordinates; others refuse.
+        /// The coordinator; other brokers reject group requests.
         var broker: NodeID = 1
-        /// Whether a connection that breaks means that the member's process has ended.
+        /// Whether a lost connection is treated as the exit of the member's process.
         var lossMeansGone = false
         /// How many streams were opened.
         var joins = 0
@@ -69,7 +68,7 @@ final class FakeGroups: Sendable {
         }
     }
 
-    /// What each member of the group has now.
+    /// Returns the current assignment of each member.
     func members(of group: String) -> [String: [Int32]] {
         state.withLock { state in
             let members = state.coordinator.describe(group)?.members ?? []
@@ -79,7 +78,7 @@ final class FakeGroups: Sendable {
         }
     }
 
-    /// The partitions that each member is to have in the end.
+    /// Returns the target assignment of each member.
     func targets(of group: String) -> [[Int32]] {
         state.withLock { state in
             let members = state.coordinator.describe(group)?.members ?? []
@@ -92,7 +91,7 @@ final class FakeGroups: Sendable {
         state.withLock { $0.commitFaults = codes.map { Failure($0, "not now") } }
     }
 
-    /// Another broker coordinates from now on; members are told.
+    /// Moves the coordinator to another broker, and notifies the members.
     func move(to broker: NodeID) {
         let streams = state.withLock { state in
             state.broker = broker
@@ -117,7 +116,7 @@ final class FakeGroups: Sendable {
         router.register("/millrace.v1.Groups/FindCoordinator") { call in
             let coordinator = self.state.withLock { $0.broker }
             guard let port = address(coordinator) else {
-                return call.fail(Failure(.coordinatorNotAvailable, "nobody coordinates now"))
+                return call.fail(Failure(.coordinatorNotAvailable, "no coordinator"))
             }
             var answer = WireFindCoordinatorResponse()
             answer.broker.id = coordinator.rawValue

@@ -33,7 +33,7 @@ internal import Testing
                 try await consumer.forEach(concurrency: 4, by: .key) { record in
                     let key = record.key.map { String(buffer: $0) } ?? ""
                     if handled.all[key] == nil {
-                        // Nobody goes on before all keys are being handled.
+                        // Block each handler until all keys are being handled.
                         running.withLock { _ = $0.insert(key) }
                         try await until { running.withLock { $0.count } == keys.count }
                     }

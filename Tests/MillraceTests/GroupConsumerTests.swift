@@ -43,7 +43,7 @@ internal import Testing
             #expect(read == ["a", "b"])
             for try await records in consumer {
                 read += try records.values()
-                // What the loop is at is not done; all before is, as the loop has asked for more.
+                // The current record is unfinished; earlier ones are finished because the loop requested the next.
                 await consumer.commitFinished()
                 #expect(cluster.groups.offsets(of: "g") == [0: Int64(read.count - 2)])
                 if read.count == 4 { break }
@@ -119,7 +119,7 @@ internal import Testing
             cluster.groups.refuseCommits([
                 .coordinatorLoadInProgress, .staleMemberEpoch, .notCoordinator, .unknownServerError,
             ])
-            // No retry helps against the last one.
+            // The last error is not retriable.
             await #expect(throws: MillraceError.self) { try await consumer.commit() }
             try await consumer.commit()
             #expect(cluster.groups.offsets(of: "g") == [0: 2])
@@ -139,7 +139,7 @@ internal import Testing
             try await consumer.commit()
             #expect(cluster.groups.state.withLock { $0.joins } == 1)
 
-            // By a new epoch the coordinator tells the late request from those that follow.
+            // A new member epoch lets the coordinator distinguish the late request from later ones.
             cluster.groups.refuseCommits([.requestTimedOut])
             #expect(try await consumer.read(1) == ["b"])
             try await consumer.commit()
@@ -156,7 +156,7 @@ internal import Testing
             let consumer = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: .patient)
             for try await _ in consumer { break }
-            // The loop has given its records back, as it did not ask for more.
+            // The loop did not request more, so its records count as unfinished.
             try await consumer.commit([GroupOffset(topic: "t", partition: 0, offset: 4)])
             await consumer.close()
             #expect(cluster.groups.offsets(of: "g") == [0: 4])
@@ -206,7 +206,7 @@ internal import Testing
         }
     }
 
-    @Test("G9: a member commits where it goes on behind a gap, though nothing has come there")
+    @Test("G9: a member commits its position after a gap, even before it reads a record")
     func whatComesAfterAGapIsReadByTheNextOwner() async throws {
         try await FakeCluster.with { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
@@ -308,14 +308,14 @@ internal import Testing
         }
     }
 
-    // MARK: Partitions that move
+    // MARK: Rebalancing
 
     @Test func aPartitionMovesOnlyOnceItsReaderHasFinished() async throws {
         try await FakeCluster.with(partitions: 2) { cluster, client in
             try await fill(client, partitions: 2, ["a", "b"])
             let first = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: .patient)
-            // The reader is at records of both partitions.
+            // The application is processing records of both partitions.
             let atHand = try await first.nextRecords(upTo: 4, within: .seconds(60))
             #expect(atHand.map(\.partition).sorted() == [0, 0, 1, 1])
 
@@ -348,13 +348,13 @@ internal import Testing
             #expect(try await first.nextRecords(upTo: 4, within: .seconds(60)).count == 4)
             let second = try Consumer(
                 client: client, group: "g", topics: ["t"], configuration: configuration)
-            // One of the first two fetchers has stopped, as its partition is to go.
+            // One of the first two fetchers has stopped, because its partition is being revoked.
             try await until {
                 first.buffer.withProgress { progress in
                     (1...2).contains { !progress.isGiven($0) }
                 }
             }
-            // The worst order: the loop sees that the reader is done while the commit still waits in its queue.
+            // The worst order: the event loop sees the application finish while the commit is still queued.
             let loop = first.core.eventLoop
             let committed = loop.makePromise(of: Void.self)
             try await loop.submit {
@@ -394,7 +394,7 @@ internal import Testing
                 try await consumer.commit([read[0].commitOffset])
             }
             #expect(old?.code == .staleMemberEpoch)
-            // The third record was not committed, and comes again.
+            // The third record was not committed, so it is redelivered.
             let lost = await #expect(throws: MillraceError.self) { try await consumer.commit() }
             #expect(lost?.code == .staleMemberEpoch)
             #expect(cluster.groups.offsets(of: "g") == [0: 2])
@@ -417,10 +417,10 @@ internal import Testing
                 client: client, group: "g", topics: ["t"], configuration: configuration)
             let records = try await consumer.nextRecords(upTo: 1, within: .seconds(60))
             #expect(records.map(\.offset) == [0])
-            // The reader stays at its record for as long as it takes.
+            // The application does not poll until the member has left.
             try await until { cluster.groups.members(of: "g").isEmpty }
 
-            // The record was not committed, and comes again.
+            // The record was not committed, so it is redelivered.
             #expect(try await consumer.read(1) == ["a"])
             let all = [NamedPartition(topic: "t", partition: 0)]
             let expected: [PartitionChange] = [.assigned(all), .lost(all), .assigned(all)]
@@ -556,7 +556,7 @@ internal import Testing
         try await FakeCluster.with(partitions: 2) { cluster, client in
             let paused = NamedPartition(topic: "t", partition: 0)
             var configuration = ConsumerConfiguration.patient
-            // Nothing has been fetched yet when the member hears of its partitions.
+            // Nothing has been fetched yet when the member receives its assignment.
             configuration.onPartitionChange = { consumer, change in
                 if case .assigned = change { consumer.pause([paused]) }
             }
@@ -575,7 +575,7 @@ internal import Testing
         }
     }
 
-    // MARK: Coordinators that fail
+    // MARK: Coordinator failures
 
     @Test func aCoordinatorThatMovesIsFollowed() async throws {
         try await FakeCluster.with { cluster, client in
@@ -611,7 +611,7 @@ internal import Testing
             }
             try await ConsumerTests.fill(client, ["2"])
             #expect(try await consumer.read(1) == ["2"])
-            // The first time the coordinator waited for the member, the second time it took it for dead.
+            // The coordinator waited for the member the first time, and fenced it the second time.
             #expect(
                 changes.all == [
                     .assigned([partition]), .lost([partition]), .assigned([partition]),
@@ -635,11 +635,11 @@ internal import Testing
     }
 }
 
-/// `Essentials` has a type of the same name, which knows topics by their ids.
+/// Disambiguates from the type in `Essentials`, which identifies topics by id.
 typealias NamedPartition = Millrace.TopicPartition
 
 extension Consumer {
-    /// The values of the next `count` records, in a loop that has finished them.
+    /// Returns the values of the next `count` records, and marks them as finished.
     func read(_ count: Int) async throws -> [String] {
         var values: [String] = []
         while values.count < count {
@@ -654,14 +654,14 @@ extension Consumer {
 }
 
 extension ConsumerConfiguration {
-    /// For machines that are so busy that a program hears of nothing for many seconds.
+    /// A configuration with long timeouts, for machines that stall for many seconds.
     static var patient: ConsumerConfiguration {
         var configuration = ConsumerConfiguration()
         configuration.sessionTimeout = .seconds(60)
         return configuration
     }
 
-    /// Fetches each batch alone.
+    /// A configuration that fetches one batch per request.
     static func oneBatchAtATime() -> ConsumerConfiguration {
         var configuration = ConsumerConfiguration.patient
         configuration.fetchBytes = 1
@@ -684,7 +684,7 @@ final class ReadValues: Sendable {
     func add(_ new: [String]) { values.withLock { $0 += new } }
 }
 
-/// What a consumer was told of its partitions.
+/// The assignment changes reported to a consumer.
 final class PartitionChanges: Sendable {
     private let changes = Mutex<[PartitionChange]>([])
 

@@ -6,12 +6,11 @@ internal import Testing
 
 @testable internal import Millrace
 
-/// The examples of `Sources/Client/README.md`: each runs here, between two comments, and the page has to show the
-/// same lines.
+/// Runs the examples of `Sources/Client/README.md`, and checks that the page shows the same lines.
 @Suite(.timeLimit(.minutes(1))) struct GuideTests {
     private let printed = Printed()
 
-    /// Shadows Swift's, so that the examples can be checked.
+    /// Shadows Swift's `print`, so that the examples' output can be checked.
     private func print(_ items: Any...) {
         printed.add(items.map { "\($0)" }.joined(separator: " "))
     }
@@ -177,7 +176,7 @@ internal import Testing
             .deletingLastPathComponent()
         let page = try String(
             contentsOf: root.appending(path: "Sources/Client/README.md"), encoding: .utf8)
-        // The last ones need real brokers.
+        // The last examples need real brokers.
         let others = ["TransactionTests", "ShareGroupTests"].map {
             root.appending(path: "Tests/ClusterTests/\($0).swift")
         }

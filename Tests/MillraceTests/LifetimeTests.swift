@@ -6,8 +6,7 @@ internal import Testing
 
 @testable internal import Millrace
 
-/// Clients, producers and consumers that are dropped, closed or cancelled at any moment end without a crash
-/// and free their memory.
+/// Clients, producers and consumers can be dropped, closed or cancelled at any time without crashes or leaks.
 @Suite(.timeLimit(.minutes(2))) struct LifetimeTests {
     @Test func aDroppedProducerTellsWhatBecameOfItsRecordsAndIsGone() async throws {
         try await FakeCluster.with { cluster, client in
@@ -29,7 +28,7 @@ internal import Testing
                             })
                     }
                 }
-                // Metadata that arrive later are not handed to objects that are gone.
+                // Later metadata updates must not be delivered to freed objects.
                 await client.refreshMetadata()
                 try await until { outcomes.withLock { $0.count } == 3 && leftBehind.areGone }
                 cluster.state.withLock { $0.produceFaults = [] }
@@ -190,8 +189,7 @@ internal import Testing
                 try await Admin(client: client).describeTopic("t")
             }
             #expect(throws: MillraceError.closed) { try Producer(client: client) }
-            // The iteration of a consumer that was closed ends; that of a consumer whose client was closed
-            // throws.
+            // Iteration ends if the consumer was closed, and throws if its client was closed.
             var iterator = consumer.makeAsyncIterator()
             while try await iterator.next() != nil {}
             await #expect(throws: MillraceError.closed) {
@@ -240,7 +238,7 @@ internal import Testing
 
     // MARK: Helpers
 
-    /// A client of its own for the same cluster, its insides among `references`.
+    /// Creates another client for the same cluster, and adds its internal objects to `references`.
     private static func anotherClient(
         like client: MillraceClient, _ references: WeakReferences?
     ) -> MillraceClient {
@@ -250,7 +248,7 @@ internal import Testing
     }
 }
 
-/// Objects that should be gone by the end of a test.
+/// Objects that must be freed by the end of a test.
 final class WeakReferences: Sendable {
     private struct Reference: Sendable {
         weak var object: (any AnyObject & Sendable)?
@@ -265,7 +263,7 @@ final class WeakReferences: Sendable {
     var areGone: Bool { references.withLock { $0.allSatisfy { $0.object == nil } } }
 }
 
-/// Waits for a condition that must come true; the suite's time limit ends what never does.
+/// Waits for a condition, bounded only by the suite's time limit.
 func until(_ condition: () throws -> Bool) async throws {
     while try !condition() { try await Task.sleep(for: .milliseconds(1)) }
 }

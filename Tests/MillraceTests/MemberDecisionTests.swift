@@ -4,7 +4,7 @@ internal import Testing
 
 @testable internal import Millrace
 
-/// What a member decides by itself: until when it may read, what it takes and gives up, and what it commits.
+/// A group member's local decisions: its lease, its partitions and its commits.
 struct MemberDecisionTests {
     private static let start = NIODeadline.uptimeNanoseconds(0) + .hours(1)
 
@@ -31,7 +31,7 @@ struct MemberDecisionTests {
         lease.joined(at: Self.start)
         lease.hold()
         #expect(lease.givesUntil == .distantPast)
-        // An answer to a PING says nothing of the stream.
+        // A PING response does not prove that the stream is alive.
         lease.heard(at: Self.start + .seconds(5))
         #expect(lease.isOver(now: Self.start + .seconds(9)))
         lease.joined(at: Self.start + .seconds(6))
@@ -50,7 +50,7 @@ struct MemberDecisionTests {
         )
     }
 
-    /// A member that reads partitions 0 and 1.
+    /// Returns a member that consumes partitions 0 and 1.
     private static func reading() -> MemberPartitions {
         var partitions = MemberPartitions()
         _ = partitions.assign(assigned(0, 1), until: start)
@@ -65,7 +65,7 @@ struct MemberDecisionTests {
         #expect(change.leaving == [Self.name(0)])
         #expect(partitions.nextStep(busy: { [Self.name(0)] }) == .take([Self.name(2)]))
         #expect(partitions.taken([Self.name(2)]).count == 1)
-        // The reader is still at the one that is to go.
+        // The application is still processing the revoked partition.
         #expect(partitions.nextStep(busy: { [Self.name(0)] }) == nil)
         #expect(!partitions.isUnconfirmed)
         #expect(partitions.nextStep(busy: { [] }) == .release([Self.name(0)]))
@@ -80,7 +80,7 @@ struct MemberDecisionTests {
         _ = partitions.assign(Self.assigned(0, 1, 2), until: Self.start)
         #expect(partitions.owned.map(\.partitions) == [[0, 1, 2]])
         #expect(!partitions.isUnconfirmed)
-        // The coordinator takes it back, and waits to hear that it is free.
+        // The coordinator revokes the partition, and waits for its release.
         _ = partitions.assign(Self.assigned(0, 1), until: Self.start)
         #expect(partitions.isUnconfirmed)
         #expect(partitions.owned.map(\.partitions) == [[0, 1]])

@@ -3,7 +3,7 @@ internal import Testing
 
 @testable internal import Millrace
 
-/// Keys must land where Kafka's own clients put them, or one key's records end up in two partitions.
+/// Keys must map to the same partitions as in Kafka's clients, or one key's records would be split.
 @Suite struct PartitionerTests {
     /// Hashes that Kafka's tests publish for its murmur2.
     @Test(arguments: [

@@ -204,7 +204,7 @@ internal import Testing
                 }
             }
             let producer = try Producer(client: client)
-            // Long before the request's own timeout of 30 s, which the time limit would not allow.
+            // This must complete long before the 30 s request timeout.
             let sent = try await producer.send(ProducerRecord(topic: "t", value: "a"))
             #expect(sent.offset == 0)
             #expect(cluster.state.withLock { $0.produces.map(\.broker) } == [1, 2])
@@ -295,7 +295,7 @@ internal import Testing
         try await FakeCluster.with { cluster, client in
             cluster.state.withLock {
                 $0.largestBatch = 2000
-                // While this record is tried again, the others gather in the next batch.
+                // While this record is retried, the others accumulate in the next batch.
                 $0.produceFaults = [.refuse(Failure(.notEnoughReplicas, ""))]
             }
             let producer = try Producer(client: client, configuration: .small())
@@ -399,7 +399,7 @@ internal import Testing
 }
 
 extension ProducerConfiguration {
-    /// Batches of a few records, so that little data makes many requests.
+    /// A configuration with small batches, so that little data needs many requests.
     static func small() -> ProducerConfiguration {
         var configuration = ProducerConfiguration()
         configuration.batchBytes = 500
@@ -409,7 +409,7 @@ extension ProducerConfiguration {
 }
 
 extension Producer {
-    /// Enqueues every value, waiting for room where there is none.
+    /// Enqueues every value, waiting for buffer space if necessary.
     func sendAll(_ values: [String], to topic: String = "t") async throws {
         for value in values {
             while try !enqueue(ProducerRecord(topic: topic, value: value)) {

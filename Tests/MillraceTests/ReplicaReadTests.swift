@@ -5,7 +5,7 @@ internal import Testing
 
 @testable internal import Millrace
 
-/// Consumers that read from replicas that follow, broker 1 being the leader.
+/// Consumers that fetch from followers; broker 1 is the leader.
 @Suite(.timeLimit(.minutes(5))) struct ReplicaReadTests {
     private func withReader(
         _ prepare: (inout ConsumerConfiguration) -> Void = { _ in },
@@ -36,7 +36,7 @@ internal import Testing
         return values
     }
 
-    /// Who was asked last.
+    /// Returns the broker that received the last fetch.
     private func lastReader(_ cluster: FakeCluster) -> NodeID? {
         cluster.state.withLock { $0.readers.last }
     }
@@ -47,7 +47,7 @@ internal import Testing
             try await ConsumerTests.fill(client, ["10"])
             #expect(try await values(consumer, 1) == ["10"])
             let readers = cluster.state.withLock { $0.readers }
-            // On a busy machine the replica may seem to be silent for a moment, and is left then.
+            // On a busy machine the replica may briefly seem unresponsive, and the consumer switches away.
             #expect(readers.first == 1 && readers.contains(2))
         }
     }
@@ -60,7 +60,7 @@ internal import Testing
         }
     }
 
-    @Test("L24: a reader leaves a replica that falls behind, and misses and repeats nothing")
+    @Test("L24: a consumer leaves a lagging replica without skipping or repeating records")
     func aReplicaThatFallsBehindIsLeft() async throws {
         try await withReader { cluster, client, consumer in
             #expect(try await values(consumer, 10) == (0..<10).map { "\($0)" })
@@ -153,12 +153,12 @@ internal import Testing
             let read = try await values(consumer, 10)
             #expect(read.count == 10)
             try await until { cluster.state.withLock { $0.readers.contains(3) } }
-            // On a busy machine the replica may seem to be silent for a moment, and the leader is read then.
+            // On a busy machine the replica may briefly seem unresponsive, and the consumer uses the leader.
             #expect(cluster.state.withLock { $0.readers.allSatisfy { $0 == 3 || $0 == 1 } })
         }
     }
 
-    // MARK: The choice alone
+    // MARK: Replica selection
 
     private static let start = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
     private static let partition = ClusterMetadata.Partition(
@@ -207,12 +207,12 @@ internal import Testing
         smaller.isr = [1, 3]
         #expect(!route.isInSync(smaller))
         #expect(step(&route, after: .seconds(1), smaller) == .leader(asks: true))
-        // A leader that has not heard of it yet is not followed.
+        // A suggestion from a leader with stale metadata is ignored.
         route.suggested(2, now: Self.start + .seconds(1))
         #expect(step(&route, after: .seconds(1), smaller) == .leader(asks: false))
     }
 
-    /// What a reader waits for answers in ten simulated minutes, a request a second, where a replica answers as `latency` says.
+    /// Returns a consumer's waiting time over ten simulated minutes, at one request per second with the given latency.
     private func waitingTime(
         _ selector: any ReplicaSelector, suggestion: NodeID?, racks: [NodeID: String],
         latency: (NodeID, _ second: Int) -> Duration
@@ -242,11 +242,11 @@ internal import Testing
         return (time, moves)
     }
 
-    @Test("An adaptive reader waits no longer than one that stays in its rack, whatever is slow")
+    @Test("Adaptive selection is never slower than staying in the rack, whichever broker is slow")
     func adaptiveIsNeverWorse() {
         var generator = SeededGenerator(seed: 7)
         let noise = (0..<600).map { _ in Double.random(in: 0.5...2.5, using: &generator) }
-        // By broker: how far it is, and when it is how many times slower.
+        // By broker: the base latency, and when and by what factor it slows down.
         func latency(
             _ slow: [NodeID: (seconds: Range<Int>, factor: Int)]
         ) -> (NodeID, Int) -> Duration {
@@ -275,7 +275,7 @@ internal import Testing
     }
 
     @Test func anAdaptiveReaderInTheLeadersRackReadsFromTheLeader() {
-        // So does one that goes where the brokers say: the leader names nobody.
+        // The same holds for rack-based selection, because the leader suggests no replica.
         let adaptive = waitingTime(
             .adaptive, suggestion: nil, racks: [1: "west", 2: "west", 3: "west"]
         ) { broker, _ in .milliseconds(broker == 1 ? 2 : 1) }
@@ -294,7 +294,7 @@ internal import Testing
         #expect(step(&route, after: .zero) == .replica(2))
         #expect(step(&route, after: .seconds(2), latencies: usual) == .replica(2))
         #expect(step(&route, after: .seconds(4), latencies: slow) == .leader(asks: false))
-        // It comes back, and is left more and more rarely.
+        // The consumer retries the replica, and switches less and less often.
         var moves = 0
         var last = ReplicaRoute.Step.leader(asks: false)
         for second in 5..<235 {

@@ -8,7 +8,7 @@ internal import Testing
 
 @testable internal import Millrace
 
-/// One partition's window against leaders that die, lose answers, refuse batches and get requests late.
+/// Simulates one partition's send window with leader failures, lost responses, rejected batches and delayed requests.
 @Suite struct SendWindowSimulationTests {
     @Test func everyBatchIsInTheLogOnceAndInOrderWhateverFails() throws {
         for seed in Seeds.chosen(usually: 100) {
@@ -20,9 +20,9 @@ internal import Testing
     }
 }
 
-/// Time goes by in milliseconds.
+/// The simulated producer, network and partition; time is in milliseconds.
 private struct ProducerWorld {
-    /// A request on its way to a leader.
+    /// A request in flight to a leader.
     struct Request {
         var connection: Int
         var leader: Int
@@ -32,7 +32,7 @@ private struct ProducerWorld {
         var arrivesAt: Int
     }
 
-    /// An answer, which leaves once the log is committed up to `position`.
+    /// A response that is sent once the log is committed up to `position`.
     struct Reply {
         var connection: Int
         var request: Int
@@ -57,7 +57,7 @@ private struct ProducerWorld {
     private var producers = ProducerStates()
     private var complaint: String?
 
-    // What is between the two.
+    // The network.
     private var connection = 0
     private var lastArrival = 0
     private var requests: [Request] = []
@@ -86,7 +86,7 @@ private struct ProducerWorld {
 
     private static func isTooLarge(_ batch: Int) -> Bool { batch % 17 == 5 }
 
-    /// Runs until every batch has come to its end; returns what is wrong then.
+    /// Runs until every batch has completed; returns the violation, if any.
     mutating func run() -> String? {
         while outcomes.count < Self.batchCount, complaint == nil {
             now += 1
@@ -131,7 +131,7 @@ private struct ProducerWorld {
             calls = []
         }
         if happens(onceIn: 100) {
-            // The next leader has all that is committed, and perhaps more.
+            // The next leader has all committed batches, and possibly more.
             log.removeLast(Int.random(in: 0...(log.count - committed), using: &random))
             committed = min(committed, log.count)
             producers = ProducerStates()
@@ -145,14 +145,14 @@ private struct ProducerWorld {
             window.fail(createdUpTo: time - .milliseconds(30), .closed)
         }
         if happens(onceIn: 10), window.isEmpty, requests.isEmpty {
-            // The producer is idle until it is forgotten.
+            // The producer is idle until its state expires.
             now += 1_001
             committed = log.count
             producers = ProducerStates()
         }
     }
 
-    /// Some of what was sent arrives all the same, perhaps much later.
+    /// Drops the connection; some requests still arrive, possibly much later.
     private mutating func loseConnection() {
         let arriving = Int.random(in: 0...requests.count, using: &random)
         requests.removeLast(requests.count - arriving)
@@ -203,7 +203,7 @@ private struct ProducerWorld {
         }
     }
 
-    /// The leader takes the batch for one that is in the log.
+    /// Records that the leader treated the batch as a duplicate.
     private mutating func noteRepeated(
         _ batch: Int, _ header: RecordBatchHeader, _ reply: inout Reply
     ) {

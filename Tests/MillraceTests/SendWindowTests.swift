@@ -67,7 +67,7 @@ internal import Testing
         let window = TestWindow(flowing: 3)
         #expect(window.answer(1, .refused(isOutcomeUnknown: true)))
         #expect(window.send() == [])
-        // These are refused only because the first is missing, which is no reason to pause.
+        // These are rejected only because the first is missing, so no backoff is needed.
         #expect(!window.answer(2, .outOfSequence))
         #expect(!window.answer(3, .outOfSequence))
         #expect(window.send() == [1])
@@ -95,7 +95,7 @@ internal import Testing
         window.giveUp()
         window.expire(after: .zero)
         #expect(window.over() == [1])
-        // The first batch may be in the log, and requests that were given up may still arrive.
+        // The first batch may be in the log, and abandoned requests may still arrive.
         for time in [TimeAmount.zero, .milliseconds(500), .milliseconds(1000)] {
             #expect(window.send() == [2])
             #expect(window.numbers == [.init(0, 20)])
@@ -149,7 +149,7 @@ internal import Testing
         window.append(0..<3, isNumbered: false)
         #expect(window.send() == [0, 1, 2])
         #expect(window.room == .nothing)
-        // One of them is too large, and to find it each travels alone.
+        // One batch is too large, so each is retried alone to find it.
         window.answer(0, .failed(.tooLarge, mayConcernOneBatch: true))
         #expect(window.send() == [0])
         #expect(window.send() == [])
@@ -169,8 +169,9 @@ extension MillraceError {
     static let tooLarge = MillraceError(.messageTooLarge, "the batch is too large")
 }
 
-/// A window behind a reference, since `#expect` can't change a value; its batches are numbers, and have ten
-/// records each.
+/// Wraps a window in a class, because `#expect` cannot mutate a value.
+///
+/// Its batches are integers that stand for ten records each.
 private final class TestWindow {
     private var window = SendWindow<Int>()
     /// The last request of each batch.
@@ -178,7 +179,7 @@ private final class TestWindow {
 
     init() {}
 
-    /// With the batches from 1 on under way, after one that was acknowledged.
+    /// Creates a window with batch 0 acknowledged and the batches from 1 on in flight.
     init(flowing count: Int) {
         append(0..<1)
         _ = send()
@@ -225,9 +226,9 @@ private final class TestWindow {
         window.fail(createdUpTo: .testStart + time, .closed)
     }
 
-    /// The batches that have come to their end.
+    /// Returns the completed batches.
     func over() -> [Int] { window.takeOver().map(\.entry.batch) }
 
-    /// Where those are that have come to a good end.
+    /// Returns the offsets of the batches that completed successfully.
     func offsets() -> [Int64] { window.takeOver().compactMap { try? $0.result.get() } }
 }

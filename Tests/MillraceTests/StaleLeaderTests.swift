@@ -6,7 +6,7 @@ internal import Testing
 
 @testable internal import Millrace
 
-/// Leaders that have been replaced, or may have been, without having heard of it.
+/// Leaders that have been replaced, or may have been, without knowing it.
 @Suite(.timeLimit(.minutes(1))) struct StaleLeaderTests {
     @Test func readingToTheEndMeansToThatOfTheNewestLeader() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
@@ -15,7 +15,7 @@ internal import Testing
             cluster.moveLeader(to: 2)
             try await ConsumerTests.fill(client, (100..<200).map { "\($0)" })
             for _ in 0..<20 {
-                // A new client may ask the broker first that is cut off.
+                // A new client may contact the isolated broker first.
                 let other = MillraceClient(configuration: client.core.configuration)
                 let (values, isConfirmed) = try await Self.readToEnd(other)
                 #expect(values == (0..<200).map { "\($0)" })
@@ -89,7 +89,7 @@ internal import Testing
         }
     }
 
-    // MARK: Leaders that die
+    // MARK: Leader failures
 
     @Test func whoTakesOverIsLookedForOftenButNotForLong() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
@@ -100,7 +100,7 @@ internal import Testing
             async let filled: Void = ConsumerTests.fill(client, ["b"])
             try await Task.sleep(for: .seconds(2))
             let count = cluster.state.withLock { $0.metadataRequests } - asked
-            // Seventeen at once, and then five a second.
+            // Seventeen in a burst, then five per second.
             #expect(count < Self.mostAttempts(since: start))
             cluster.moveLeader(to: 2)
             try await filled
@@ -127,7 +127,7 @@ internal import Testing
         }
     }
 
-    // MARK: Refusals that name the leader
+    // MARK: Leader hints
 
     @Test func whoIsRefusedGoesToTheLeaderThatIsNamed() async throws {
         try await FakeCluster.with(brokers: 3) { cluster, client in
@@ -137,7 +137,7 @@ internal import Testing
             var iterator = consumer.makeAsyncIterator()
             #expect(try await iterator.next()?.values() == ["a"])
             cluster.nameLeaders()
-            // Only the refusal tells of the new leader.
+            // Only the error response names the new leader.
             cluster.state.withLock { $0.described = $0.partitions }
             cluster.moveLeader(to: 2)
             try await ConsumerTests.fill(client, ["b"])
@@ -150,7 +150,7 @@ internal import Testing
         try await FakeCluster.with(brokers: 2) { cluster, client in
             try await ConsumerTests.fill(client, ["a"])
             let start = ContinuousClock.now
-            // Broker 1 refuses and names broker 2, which refuses and names broker 1, in one epoch.
+            // Brokers 1 and 2 both reject requests and name each other, in the same epoch.
             cluster.nameLeaders()
             let ports = try #require(cluster.state.withLock { $0.namedLeader })
             cluster.state.withLock { state in
@@ -171,7 +171,7 @@ internal import Testing
         }
     }
 
-    // MARK: Whom to ask, and when
+    // MARK: Metadata refresh
 
     private static let brokers = (1...5).map { BrokerAddress(host: "b", port: $0) }
 
@@ -221,7 +221,7 @@ internal import Testing
     @Test func theLongerItIsQuietTheMoreRarelyABrokerIsAskedWhetherItIsThere() {
         #expect(ContactPace.interval(afterQuiet: .milliseconds(100)) == nil)
         var asked: [TimeAmount] = []
-        // Looked at every half second, for an hour.
+        // Check every half second for an hour.
         for step in 0..<7200 {
             let quiet = TimeAmount.milliseconds(500 * Int64(step))
             guard let interval = ContactPace.interval(afterQuiet: quiet) else { continue }
@@ -236,7 +236,7 @@ internal import Testing
 
     // MARK: Helpers
 
-    /// Forty at once, and ten for each second that has passed: a sleep may take much longer than was asked for.
+    /// Allows a burst of forty plus ten per elapsed second, because a sleep may take much longer than requested.
     private static func mostAttempts(since start: ContinuousClock.Instant) -> Int {
         let elapsed: Duration = ContinuousClock.now - start
         return 40 + Int(elapsed / Duration.milliseconds(100))

@@ -33,7 +33,7 @@ internal import Testing
         #expect(String(buffer: answer.batches) == "batches")
     }
 
-    // MARK: Numbers that make no sense
+    // MARK: Invalid values
 
     @Test(
         arguments: [(0, 0), (41, 41), (-3, -3), (Int64.max - 5, -1), (Int64.max, -1)]
@@ -73,7 +73,7 @@ internal import Testing
         var generator = SeededGenerator(seed: seed)
         for length in 0..<200 {
             let bytes = (0..<length).map { _ in UInt8.random(in: 0...255, using: &generator) }
-            // Whatever it says, it must not trap, and a length must not be believed.
+            // Decoding must not trap on any input, or trust a length field.
             let answer = try? FetchAnswer(decoding: ByteBuffer(bytes: bytes))
             #expect((answer?.batches.readableBytes ?? 0) <= length, "seed \(seed)")
         }

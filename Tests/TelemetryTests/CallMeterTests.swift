@@ -3,7 +3,7 @@ import Testing
 
 @testable import Telemetry
 
-@Suite("Counting calls")
+@Suite("Request metrics")
 struct CallMeterTests {
     private final class Loop {}
 

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Telemetry
 
-@Suite("The page that Prometheus reads")
+@Suite("Prometheus exposition format")
 struct MetricSamplesTests {
     private let size = Metric.gauge("log_bytes", "How large logs are.")
 
@@ -59,7 +59,7 @@ struct MetricSamplesTests {
     }
 }
 
-@Suite("Counting through swift-metrics")
+@Suite("The swift-metrics backend")
 struct MetricsRegistryTests {
     private func page(of registry: MetricsRegistry) -> String {
         var samples = MetricSamples()

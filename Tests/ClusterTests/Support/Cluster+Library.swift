@@ -2,10 +2,10 @@ import Millrace
 import NIOCore
 
 extension Cluster {
-    /// Settings for tests that need the internal topics at once, and not their many partitions.
+    /// Settings that give the internal topics few partitions, so that they are created quickly.
     static let smallInternalTopics = ["offsets.topic.num.partitions=3"]
 
-    /// Runs `body` with a client of the library, which knows the first `brokers` brokers.
+    /// Runs `body` with a library client that bootstraps from the first `brokers` brokers.
     func withClient(brokers: Int = 1, _ body: (MillraceClient) async throws -> Void) async throws {
         let addresses = (0..<brokers).map { "127.0.0.1:\(port + $0)" }.joined(separator: ",")
         let client = MillraceClient(
@@ -30,7 +30,7 @@ extension Cluster {
         }
     }
 
-    /// The values of a topic that no aborted transaction has written.
+    /// Returns a topic's values, excluding those of aborted transactions.
     func committedValues(of topic: String) async throws -> [String] {
         try await millrace(
             "consume", topic, "--from-beginning", "--exit-at-end", "--read-committed"

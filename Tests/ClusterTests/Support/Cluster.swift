@@ -1,10 +1,10 @@
 import Foundation
 import Testing
 
-/// A cluster of real processes, under `millrace dev`, with a data directory of its own.
+/// A cluster of real processes under `millrace dev`, with its own data directory.
 ///
-/// Every process ends with the test: `dev` and the nodes started here watch their standard input, and
-/// the end of file there ends them even if the test process is killed.
+/// `dev` and the nodes started here exit when their standard input closes, so none outlives the test process, even if
+/// that is killed.
 final class Cluster {
     struct Node: Decodable {
         var role: String
@@ -22,7 +22,7 @@ final class Cluster {
     }
 
     let directory: URL
-    /// `nil` for that of this machine.
+    /// The network namespace; `nil` for the host network.
     let network: OwnNetwork?
     let port: Int
     private let controllers: Int
@@ -31,7 +31,7 @@ final class Cluster {
     /// `key=value` for every node.
     private let settings: [String]
     private(set) var dev: RunningProcess
-    /// Nodes that a test started again itself, by id.
+    /// Nodes that the test restarted, by id.
     private var restarted: [Int: RunningProcess] = [:]
 
     private init(
@@ -50,7 +50,7 @@ final class Cluster {
             brokers: brokers, logDirs: logDirs, settings: settings)
     }
 
-    /// Runs `body` with a cluster that is ready, and ends the cluster whatever happens.
+    /// Runs `body` with a ready cluster, and always stops the cluster afterwards.
     static func with(
         controllers: Int = 1, brokers: Int = 1, logDirs: Int = 1, settings: [String] = [],
         hasOwnNetwork: Bool = false, _ body: (Cluster) async throws -> Void
@@ -74,7 +74,7 @@ final class Cluster {
         try await cluster.stop()
     }
 
-    // MARK: Starting and ending
+    // MARK: Starting and stopping
 
     private static func startDev(
         directory: URL, network: OwnNetwork?, port: Int, controllers: Int, brokers: Int,
@@ -88,7 +88,7 @@ final class Cluster {
             ] + settings.flatMap { ["--set", $0] }, in: directory, network)
     }
 
-    /// Starts the program under test, where the cluster is.
+    /// Starts the binary under test in the cluster's network.
     private static func start(
         _ arguments: [String], as user: Int? = nil, in directory: URL, _ network: OwnNetwork?
     ) throws -> RunningProcess {
@@ -104,7 +104,7 @@ final class Cluster {
         }
     }
 
-    /// Ends everything cleanly.
+    /// Shuts the cluster down cleanly.
     func stop() async throws {
         for (id, process) in restarted.sorted(by: { $0.key < $1.key }) {
             process.send(SIGTERM)
@@ -134,7 +134,7 @@ final class Cluster {
             process.send(SIGKILL)
             try await process.wait()
         } else {
-            // One that has ended already has none any more.
+            // A node that has already exited has no pid.
             guard let running = try node(id).pid else { return }
             pid = running
             Foundation.kill(pid, SIGKILL)
@@ -142,7 +142,7 @@ final class Cluster {
         try await eventually("node \(id) is gone") { !isAlive(pid) }
     }
 
-    /// Stops a node in order, and waits until it is gone.
+    /// Shuts a node down cleanly, and waits until it has exited.
     func terminate(_ id: Int) async throws {
         if let process = restarted.removeValue(forKey: id) {
             process.send(SIGTERM)
@@ -155,13 +155,13 @@ final class Cluster {
         }
     }
 
-    /// Starts a node that has ended, with the configuration it had.
+    /// Restarts a stopped node with its previous configuration.
     func restart(_ id: Int) throws {
         let node = try node(id)
         restarted[id] = try Self.start(Self.arguments(of: node), in: directory, network)
     }
 
-    /// Waits until a node that was started again serves.
+    /// Waits until a restarted node is ready.
     func awaitRestarted(_ id: Int) async throws {
         let process = try #require(restarted[id])
         try await eventually(within: .seconds(60), "node \(id) is ready: \(process.errors)") {
@@ -169,12 +169,12 @@ final class Cluster {
         }
     }
 
-    /// Starts a node that has ended, on a copy of its data in a file system of its own, of `megabytes`.
+    /// Restarts a stopped node on a copy of its data, in a private file system of `megabytes`.
     ///
-    /// What happens there is seen by that process alone; `path(_:seenBy:)` leads to it.
+    /// Only that process sees the file system; use `path(_:seenBy:)` to access it.
     func restartOnSmallDisk(_ id: Int, megabytes: Int) throws {
         let node = try node(id)
-        // The kernel drops the file system with the last process in it.
+        // The kernel unmounts the file system when its last process exits.
         let script = """
             set -e
             data=$1; shift
@@ -192,7 +192,7 @@ final class Cluster {
             ] + Self.arguments(of: node), in: directory)
     }
 
-    /// A path as a node that was started by a test sees it.
+    /// Resolves a path in the mount namespace of a node that the test started.
     func path(_ path: String, seenBy id: Int) throws -> String {
         let process = try #require(restarted[id])
         return "/proc/\(process.pid)/root\(path)"
@@ -210,7 +210,7 @@ final class Cluster {
         }
     }
 
-    // MARK: Asking
+    // MARK: Client commands
 
     var bootstrap: String { "127.0.0.1:\(port)" }
 
@@ -226,13 +226,13 @@ final class Cluster {
     /// Starts a client command, to be fed through its standard input.
     func begin(_ arguments: String...) throws -> RunningProcess { try begin(arguments) }
 
-    /// - Parameter user: who runs it, in a cluster with a network of its own.
+    /// - Parameter user: The user id to run as, in a cluster with its own network namespace.
     func begin(_ arguments: [String], as user: Int? = nil) throws -> RunningProcess {
         try Self.start(
             arguments + ["--bootstrap", bootstrap], as: user, in: directory, network)
     }
 
-    /// Runs a client command to its end.
+    /// Runs a client command to completion.
     private func run(
         _ arguments: [String], within limit: Duration = .seconds(60)
     ) async throws -> RunningProcess.Result {
@@ -241,7 +241,7 @@ final class Cluster {
         return try await process.wait(within: limit)
     }
 
-    /// Runs a client command to its end, which must be a success; what it printed.
+    /// Runs a client command that must succeed, and returns its output.
     @discardableResult
     func millrace(_ arguments: String..., within limit: Duration = .seconds(60)) async throws
         -> String
@@ -255,7 +255,7 @@ final class Cluster {
         return result.output
     }
 
-    /// Runs a client command with `--output json` and decodes its answer.
+    /// Runs a client command with `--output json` and decodes its output.
     func millrace<Answer: Decodable>(
         _ arguments: String..., as type: Answer.Type
     ) async throws -> Answer {
@@ -267,7 +267,7 @@ final class Cluster {
         return try JSONDecoder().decode(type, from: Data(result.output.utf8))
     }
 
-    /// The ends of all logs, for a test that failed.
+    /// Returns the tail of every node's log, for a failed test.
     private func report() -> String {
         let logs = ((try? nodes()) ?? []).map { node in
             let text = (try? String(contentsOfFile: node.log, encoding: .utf8)) ?? ""
@@ -280,9 +280,9 @@ final class Cluster {
         return (["--- dev\n\(dev.output)\(dev.errors)"] + logs + own).joined(separator: "\n")
     }
 
-    // MARK: Surroundings
+    // MARK: Environment
 
-    /// Whether a test may give a process a file system of its own.
+    /// Whether tests can mount a private file system for a process.
     static let canMount: Bool = {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
@@ -293,8 +293,8 @@ final class Cluster {
         return process.terminationStatus == 0
     }()
 
-    /// The program under test: the one `MILLRACE_TEST_BINARY` names, as `Deploy/test` names the release
-    /// build, or else the one that the build puts beside the tests.
+    /// The binary under test: `MILLRACE_TEST_BINARY`, which `Deploy/test` sets to the release build, or else the one
+    /// next to the tests.
     static let binary =
         ProcessInfo.processInfo.environment["MILLRACE_TEST_BINARY"]
         ?? URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
@@ -307,9 +307,9 @@ final class Cluster {
         return url
     }
 
-    /// The first of `count` ports that are free, and whose counterparts for controllers are, too.
+    /// Returns the first of `count` free ports whose matching controller ports are also free.
     ///
-    /// All lie below those that the system gives to outgoing connections.
+    /// All are below the ephemeral range.
     static func freePorts(_ count: Int) throws -> Int {
         for _ in 0..<200 {
             let first = Int.random(in: 12_000..<20_000)

@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// A JSON call with the `curl` of the system, as a user would make it.
+/// The response to a JSON request sent with the system's `curl`.
 struct CurlAnswer {
     var status: Int
     var body: [String: Any]
 
-    /// Kafka's name of what went wrong.
+    /// The Kafka error name, if the request failed.
     var error: String? {
         let details = body["details"] as? [[String: Any]]
         return (details?.first?["debug"] as? [String: Any])?["error"] as? String
@@ -16,7 +16,7 @@ struct CurlAnswer {
 }
 
 extension Cluster {
-    /// - Parameter broker: which broker is asked, from 1.
+    /// - Parameter broker: The broker to send the request to, counted from 1.
     func curl(_ method: String, _ json: String, broker: Int = 1) async throws -> CurlAnswer {
         let body = directory.appendingPathComponent("request.json")
         try Data(json.utf8).write(to: body)

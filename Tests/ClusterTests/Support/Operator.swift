@@ -1,14 +1,14 @@
 import Foundation
 import Testing
 
-/// What an operator does beside the nodes that `millrace dev` runs.
+/// Operator actions beyond what `millrace dev` provides.
 extension Cluster {
-    /// Runs a client command that must fail with exit code 1; what it said.
+    /// Runs a client command that must fail with exit code 1, and returns its error message.
     func failure(_ arguments: String...) async throws -> String {
         let result = try await RunningProcess.run(
             Self.binary, arguments + ["--bootstrap", bootstrap], in: directory)
         #expect(result.exitCode == 1, "\(arguments): \(result.output)")
-        // What a command says while it waits comes before.
+        // Skip the progress messages that precede the error.
         let lines = result.errors.split(separator: "\n").filter {
             !$0.contains("millrace: retrying")
         }
@@ -16,13 +16,13 @@ extension Cluster {
         return result.errors
     }
 
-    /// Runs a client command to its end, whatever that is.
+    /// Runs a client command to completion, whether it succeeds or fails.
     func attempt(_ arguments: String...) async throws -> RunningProcess.Result {
         try await RunningProcess.run(
             Self.binary, arguments + ["--bootstrap", bootstrap], in: directory)
     }
 
-    /// A controller that `millrace dev` knows nothing of.
+    /// A controller that `millrace dev` does not manage.
     struct OwnController {
         var id: Int
         var port: Int
@@ -32,7 +32,7 @@ extension Cluster {
         var voter: String { "\(id)@127.0.0.1:\(port)" }
     }
 
-    /// Writes the configuration of another node like those that there are; its path.
+    /// Writes a configuration for an additional node, modeled on the existing ones, and returns its path.
     private func configure(_ role: String, _ id: Int, port: Int) throws -> URL {
         let model = try #require(try nodes().first { $0.role == role })
         let data = directory.appendingPathComponent("own-\(id)").path
@@ -72,7 +72,7 @@ extension Cluster {
                 in: directory))
     }
 
-    /// Runs a command that needs no cluster and must succeed; what it printed.
+    /// Runs a command that needs no cluster and must succeed, and returns its output.
     static func run(_ arguments: String..., in directory: URL) async throws -> String {
         let result = try await RunningProcess.run(binary, arguments, in: directory)
         try #require(result.exitCode == 0, "\(arguments): \(result.errors)")

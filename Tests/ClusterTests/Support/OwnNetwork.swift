@@ -1,11 +1,11 @@
 import Foundation
 import Testing
 
-/// A network for the processes of one test, in which users can be cut off from ports.
+/// A network namespace for one test, in which traffic can be blocked by user and port.
 ///
-/// It ends with the process that holds it, so nothing of this machine's network is ever changed.
+/// The namespace disappears with the process that holds it, so the host's network is never changed.
 final class OwnNetwork {
-    /// Whether this machine lets a test have one.
+    /// Whether this machine allows tests to create one.
     static let isPossible: Bool = {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
@@ -22,7 +22,7 @@ final class OwnNetwork {
     static let requirement: Comment =
         "cutting a network takes root, `ip`, and a binary that others may run"
 
-    /// The rule for addresses of this machine comes first; only behind another number can there be one before it.
+    /// The local routing rule has the highest priority by default, and must be moved so that others can precede it.
     private static let setup = """
         set -e
         ip link set lo up
@@ -44,7 +44,7 @@ final class OwnNetwork {
         }
     }
 
-    /// What runs a program in this network.
+    /// Returns the command line that runs a program in this namespace.
     func command(as user: Int?, _ executable: String, _ arguments: [String]) -> [String] {
         ["nsenter", "--net=/proc/\(holder.pid)/ns/net"]
             + Self.command(as: user, executable, arguments)
@@ -57,7 +57,7 @@ final class OwnNetwork {
         return user + [executable] + arguments
     }
 
-    /// Lets nothing that the user's processes send reach the port; what is sent to them still arrives.
+    /// Drops the packets that the user's processes send to the port; the other direction still works.
     func cut(_ user: Int, from port: Int) async throws {
         try await changeRules("add", user, port)
     }

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Processes that read as group `g`, and one at a time that writes lines which all differ.
+/// Consumer processes in group `g`, and one producer process at a time that writes unique lines.
 final class ReadingGroup {
     struct Description: Decodable {
         struct Member: Decodable {
@@ -22,10 +22,10 @@ final class ReadingGroup {
     private let source: [String]
     private var producer: RunningProcess?
     private(set) var lineCount = 0
-    /// All that ever were.
+    /// All members ever started.
     private(set) var members: [RunningProcess] = []
 
-    /// - Parameter source: what members read, as arguments of `consume`.
+    /// - Parameter source: The arguments of `consume` that select the topics.
     init(_ cluster: Cluster, reading source: String...) {
         self.cluster = cluster
         self.source = source
@@ -33,7 +33,7 @@ final class ReadingGroup {
 
     // MARK: Lines
 
-    /// Writes lines to a topic; every one has a key of its own, so that all partitions get some.
+    /// Writes lines to a topic, each with its own key so that they spread over all partitions.
     func write(_ count: Int, to topic: String = "t") throws {
         let producer = try producer ?? cluster.begin("produce", topic, "--key-separator", ":")
         self.producer = producer
@@ -42,7 +42,7 @@ final class ReadingGroup {
         lineCount += count
     }
 
-    /// All lines are written; the next ones are written by a new process.
+    /// Waits until all lines are written; later writes use a new process.
     func finishWriting() async throws {
         let last = try #require(producer)
         producer = nil
@@ -51,7 +51,7 @@ final class ReadingGroup {
         #expect(result.exitCode == 0, "\(result.errors)")
     }
 
-    /// The numbers that members have printed; a line that a killed process has cut off does not count.
+    /// Returns the numbers that members have printed, ignoring partial lines of killed processes.
     func read(by members: [RunningProcess]? = nil) -> [Int] {
         (members ?? self.members).flatMap { member in
             member.output.split(separator: "\n", omittingEmptySubsequences: false).dropLast()
@@ -65,7 +65,7 @@ final class ReadingGroup {
         }
     }
 
-    /// Every line is committed, where nothing else was written.
+    /// Waits until every line is committed, assuming that the topic has no other records.
     func awaitCommits() async throws {
         try await eventually(within: .seconds(60), "every line is committed") {
             try await describe().partitions.reduce(0) { $0 + ($1.offset ?? 0) } == lineCount
@@ -74,7 +74,7 @@ final class ReadingGroup {
 
     // MARK: Members
 
-    /// - Parameter user: who runs it, for a network that treats users differently.
+    /// - Parameter user: The user id to run as, for per-user network rules.
     @discardableResult
     func join(as user: Int? = nil) throws -> RunningProcess {
         let member = try cluster.begin(["consume"] + source + ["--group", "g"], as: user)
@@ -82,7 +82,7 @@ final class ReadingGroup {
         return member
     }
 
-    /// Has a client of Kafka join: see `Clients/member.py`.
+    /// Starts a member that uses a Kafka client; see `Clients/member.py`.
     @discardableResult
     func join(with client: String) throws -> RunningProcess {
         let script = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
@@ -101,7 +101,7 @@ final class ReadingGroup {
 
     func awaitMembers(_ count: Int) async throws {
         try await eventually(within: .seconds(60), "\(count) members share the topic") {
-            // There is no group before its first member.
+            // The group does not exist until its first member joins.
             guard let members = try? await describe().members else { return false }
             return members.count == count && members.allSatisfy { !$0.assigned.isEmpty }
         }

@@ -1,12 +1,12 @@
 import Foundation
 
 extension RunningProcess {
-    /// The Python that has grpcio-tools and the clients of Kafka: `Deploy/test` prepares it.
+    /// The Python interpreter with grpcio-tools and the Kafka clients, which `Deploy/test` installs.
     static let python = ProcessInfo.processInfo.environment["MILLRACE_TEST_PYTHON"]
 
-    /// Starts a program that signals reach.
+    /// Starts a program with its signals unblocked.
     ///
-    /// A process inherits the signals that the thread which starts it has blocked.
+    /// A process otherwise inherits the signal mask of the thread that starts it.
     convenience init(
         unblocked program: String, _ arguments: [String], in directory: URL
     ) throws {

@@ -1,22 +1,22 @@
 import Foundation
 
-/// One process of a test, with its output in files; it is ended when the test lets go of it.
+/// A child process with its output in files, which is killed when this object is released.
 final class RunningProcess {
     struct Failure: Error, CustomStringConvertible {
         var description: String
     }
 
-    /// What a process that has ended left behind.
+    /// The exit status and output of a process.
     struct Result {
         var exitCode: Int32
         var output: String
         var errors: String
     }
 
-    /// One process is started at a time.
+    /// Serializes process launches.
     ///
-    /// Foundation learns of a process's end by a socket that the process holds. If another one is started at the same
-    /// moment, that may hold the socket too, and then the end goes unnoticed.
+    /// Foundation detects a process's exit through a socket that the process holds. A process started concurrently can
+    /// inherit that socket, and then the exit goes unnoticed.
     private static let launching = NSLock()
 
     let name: String
@@ -25,7 +25,7 @@ final class RunningProcess {
     private let outputFile: URL
     private let errorFile: URL
 
-    /// - Parameter directory: where its output is kept.
+    /// - Parameter directory: The directory for the output files.
     init(_ executable: String, _ arguments: [String], in directory: URL) throws {
         name = ([executable] + arguments).joined(separator: " ")
         let id = UUID().uuidString.prefix(8)
@@ -51,7 +51,7 @@ final class RunningProcess {
     var output: String { (try? String(contentsOf: outputFile, encoding: .utf8)) ?? "" }
     var errors: String { (try? String(contentsOf: errorFile, encoding: .utf8)) ?? "" }
 
-    /// Writes to its standard input; waits while it is not reading.
+    /// Writes to the process's standard input, blocking while the pipe is full.
     func write(_ data: Data) throws {
         try input.fileHandleForWriting.write(contentsOf: data)
     }
@@ -64,7 +64,7 @@ final class RunningProcess {
         if process.isRunning { Foundation.kill(process.processIdentifier, signal) }
     }
 
-    /// Waits for its end; past the limit it is killed and the test fails.
+    /// Waits for the process to exit; on timeout, kills it and fails the test.
     @discardableResult
     func wait(within limit: Duration = .seconds(60)) async throws -> Result {
         do {
@@ -76,7 +76,7 @@ final class RunningProcess {
         return Result(exitCode: process.terminationStatus, output: output, errors: errors)
     }
 
-    /// Starts a process without input and waits for its end.
+    /// Runs a process without input to completion.
     static func run(
         _ executable: String, _ arguments: [String], in directory: URL,
         within limit: Duration = .seconds(60)
@@ -87,7 +87,7 @@ final class RunningProcess {
     }
 }
 
-/// Waits until `condition` holds; throws when it does not within the limit.
+/// Waits until `condition` holds; throws on timeout.
 func eventually(
     within limit: Duration = .seconds(30), _ what: String,
     _ condition: () async throws -> Bool
@@ -102,11 +102,11 @@ func eventually(
     }
 }
 
-/// Whether a process exists and has not ended, whoever its parent is.
+/// Whether a process is running; it need not be a child of this one.
 func isAlive(_ pid: pid_t) -> Bool {
     guard let stat = try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8),
         let state = stat.split(separator: ")").last?.first(where: { $0 != " " })
     else { return false }
-    // A zombie has ended; only its parent has not asked how.
+    // A zombie has exited but has not been reaped yet.
     return state != "Z" && state != "X"
 }

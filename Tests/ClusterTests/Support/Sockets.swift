@@ -1,6 +1,6 @@
 import Foundation
 
-/// A TCP socket on this machine that listens, and so takes its port.
+/// A listening TCP socket that occupies a local port.
 final class ListeningSocket {
     private let descriptor: Int32
 
@@ -18,11 +18,11 @@ final class ListeningSocket {
 
     deinit { close(descriptor) }
 
-    /// Called when the port need no longer be taken; keeps the socket open until then.
+    /// Keeps the socket open until this call.
     func release() {}
 }
 
-/// Sends bytes to a port of this machine; what comes back until the peer closes, or a few seconds pass.
+/// Sends bytes to a local port, and returns the response once the peer closes or a few seconds have passed.
 func exchange(_ bytes: [UInt8], port: Int) throws -> (answer: [UInt8], closed: Bool) {
     let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
     defer { close(descriptor) }
@@ -40,7 +40,7 @@ func exchange(_ bytes: [UInt8], port: Int) throws -> (answer: [UInt8], closed: B
         if count > 0 {
             answer += chunk[..<count]
         } else {
-            // A reset is an end, too; only a time-out is none.
+            // A reset also counts as closed; a timeout does not.
             return (answer, count == 0 || (errno != EAGAIN && errno != EWOULDBLOCK))
         }
     }
