@@ -1,5 +1,5 @@
 package import Essentials
-internal import FoundationEssentials
+import FoundationEssentials
 package import Protocol
 
 extension AccessChange {

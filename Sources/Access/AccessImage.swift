@@ -1,5 +1,5 @@
-internal import Essentials
-internal import HashTreeCollections
+import Essentials
+import HashTreeCollections
 
 /// The part of the cluster's metadata with users, ACLs and quotas.
 package struct AccessImage: Equatable, Sendable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import HashTreeCollections
+import Essentials
+import HashTreeCollections
 
 /// All ACLs, indexed by resource pattern.
 package struct AccessRules: Equatable, Sendable {

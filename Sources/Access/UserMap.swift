@@ -1,5 +1,5 @@
-internal import Essentials
-internal import HashTreeCollections
+import Essentials
+import HashTreeCollections
 
 /// A value for each user, whose name is compared by its bytes (X9).
 package struct UserMap<Value: Equatable & Sendable>: Equatable, Sendable {

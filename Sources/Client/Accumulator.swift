@@ -1,7 +1,7 @@
-internal import DequeModule
-internal import Essentials
-internal import NIOCore
-internal import Records
+import DequeModule
+import Essentials
+import NIOCore
+import Records
 
 /// Collects records into batches, with one queue per partition.
 ///

@@ -1,4 +1,4 @@
-internal import Protocol
+import Protocol
 
 /// An event in the cluster's history, such as a broker being fenced together with the resulting elections.
 public struct ClusterChangeDescription: Sendable, Hashable {

@@ -1,5 +1,5 @@
 package import Essentials
-internal import Protocol
+import Protocol
 
 extension Admin {
     /// Queries all nodes through one broker, because a client outside the cluster's network may not reach them.

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Protocol
+import Essentials
+import Protocol
 
 /// The load of a cluster, as recently reported by its brokers to the active controller.
 public struct ClusterLoadDescription: Sendable, Hashable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Protocol
+import Essentials
+import Protocol
 
 /// The target replicas of a partition.
 public struct PartitionReassignment: Sendable, Hashable {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import SwiftProtobuf
+import Essentials
+import NIOCore
+import Protocol
+import SwiftProtobuf
 
 /// The settings of a share group, of which `Admin.configureQueue` changes only those that are not `nil`.
 public struct QueueSettings: Sendable, Hashable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Protocol
+import Essentials
+import Protocol
 
 /// Administration of the metadata quorum and inspection of the metadata log.
 extension Admin {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Protocol
+import Essentials
+import Protocol
 
 /// A log that a broker quarantined because it is unreadable, or its topic is unknown but not known to be deleted.
 public struct StrayLogDescription: Sendable, Hashable {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import FoundationEssentials
+import Essentials
+import FoundationEssentials
 public import NIOCore
-internal import Protocol
+import Protocol
 
 /// The conditions of a search, all of which a record must meet.
 public struct RecordQuery: Sendable, Hashable {

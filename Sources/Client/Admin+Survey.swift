@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
+import Essentials
+import NIOCore
+import Protocol
 
 /// Direct queries of each node, which work without an active controller.
 extension Admin {

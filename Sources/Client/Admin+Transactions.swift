@@ -1,5 +1,5 @@
-internal import Protocol
-internal import SwiftProtobuf
+import Protocol
+import SwiftProtobuf
 
 /// A transactional id and its latest transaction.
 public struct TransactionDescription: Sendable, Hashable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Protocol
+import Essentials
+import Protocol
 
 /// The administrative client, which manages topics, configs, groups, transactions and the metadata quorum.
 ///

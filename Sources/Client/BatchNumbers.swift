@@ -1,5 +1,5 @@
-internal import NIOCore
-internal import Records
+import NIOCore
+import Records
 
 /// The producer epoch and base sequence by which a broker detects a duplicate batch.
 struct BatchNumber: Hashable, Sendable {

@@ -1,4 +1,4 @@
-internal import Glibc
+import Glibc
 
 /// Deliberate bugs that verify that the cluster simulation detects safety violations in the client.
 ///

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// Requests to any broker or to a partition leader, with retries.
 extension ClientCore {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import RPC
+import Essentials
+import NIOCore
+import RPC
 
 /// Broker latency measurements for replica selection.
 extension ClientCore {

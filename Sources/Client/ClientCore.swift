@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Synchronization
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import Synchronization
 
 /// Receives a client's events on its event loop.
 protocol ClientObserver: AnyObject {

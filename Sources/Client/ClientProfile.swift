@@ -1,6 +1,6 @@
-internal import Configuration
-internal import Essentials
-internal import Synchronization
+import Configuration
+import Essentials
+import Synchronization
 
 /// A client's bootstrap servers and credentials, read from a properties file.
 package struct ClientProfile: Sendable {

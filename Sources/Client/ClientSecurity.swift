@@ -1,7 +1,7 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import Port
-internal import RPC
+import Essentials
+import FoundationEssentials
+import Port
+import RPC
 
 /// A client's encryption and authentication settings.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
+import Essentials
 public import NIOCore
-internal import Records
+import Records
 
 /// A consumed record.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
+import Essentials
+import NIOCore
+import Protocol
 
 extension Consumer {
     /// Marks all returned records as processed, commits them, and waits until the commit is durable.

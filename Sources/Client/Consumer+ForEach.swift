@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// Determines which records `Consumer.forEach` processes sequentially.
 public enum HandlingOrder: Sendable, Hashable {

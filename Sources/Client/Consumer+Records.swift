@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Synchronization
+import Essentials
+import NIOCore
+import Synchronization
 
 /// Caches the decoded records of a partition that exceeded the last poll's record limit.
 final class DecodedRest: Sendable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// Consumes committed records in partition order, as a group member or from manually assigned partitions.
 ///

@@ -1,5 +1,5 @@
-internal import NIOCore
-internal import Synchronization
+import NIOCore
+import Synchronization
 
 /// Holds the records that are fetched but not yet processed, between the client's event loop and the application.
 final class ConsumerBuffer: Sendable {

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// A position in a partition.
 public enum StartPosition: Sendable, Hashable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// Manages a consumer's fetchers, one per partition, on the client's event loop.
 ///

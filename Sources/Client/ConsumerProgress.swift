@@ -1,6 +1,6 @@
-internal import DequeModule
-internal import Essentials
-internal import NIOCore
+import DequeModule
+import Essentials
+import NIOCore
 
 /// A position in a partition: the next offset, and the leader epoch of the preceding record.
 struct ReadPosition: Hashable, Sendable {

@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// Determines how often a consumer pings a broker from which it is waiting for records.
 ///

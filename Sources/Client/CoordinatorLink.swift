@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// Receives the events of a `CoordinatorConnection` on the client's event loop.
 protocol CoordinatorLinkDelegate: AnyObject {

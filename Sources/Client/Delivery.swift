@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import RPC
-internal import Records
+import Essentials
+import NIOCore
+import RPC
+import Records
 
 /// The producer's state for one partition: its unacknowledged batches and in-flight requests.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
+import Essentials
+import NIOCore
+import Protocol
 
 /// Offset commits, which are sent in order with one request in flight, and client-side assignment.
 extension GroupMembership {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
+import Essentials
+import NIOCore
+import Protocol
 
 /// A consumer's group membership, on the client's event loop.
 ///

@@ -1,6 +1,6 @@
-internal import DequeModule
-internal import Essentials
-internal import NIOCore
+import DequeModule
+import Essentials
+import NIOCore
 
 /// Schedules records for the handlers of `Consumer.forEach`, and tracks the processed position of each partition.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// A reason to suspect that a leader has been replaced, in order of severity.
 enum LeaderDoubt: Int, Comparable {

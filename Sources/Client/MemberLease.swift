@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// The time for which a member may consume its partitions without contact with its coordinator.
 ///

@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// Decides the steps that reconcile a member's partitions with its assignment.
 ///

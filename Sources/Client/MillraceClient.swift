@@ -1,6 +1,6 @@
 public import Logging
-internal import NIOCore
-internal import NIOPosix
+import NIOCore
+import NIOPosix
 
 /// The connections to one cluster, shared by any number of producers, consumers and admins.
 ///

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 extension MillraceError {
     /// An error code: a Kafka protocol error name, or one that the client defines.

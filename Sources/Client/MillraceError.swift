@@ -1,5 +1,5 @@
-internal import Essentials
-internal import RPC
+import Essentials
+import RPC
 
 /// The error type of all client operations.
 public struct MillraceError: Error, Sendable, Hashable, CustomStringConvertible {

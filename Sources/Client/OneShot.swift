@@ -1,4 +1,4 @@
-internal import Synchronization
+import Synchronization
 
 /// A promise for one waiting task, which is resolved by the first value.
 ///

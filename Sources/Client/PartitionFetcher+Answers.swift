@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import Records
+import Essentials
+import NIOCore
+import Protocol
+import Records
 
 /// Handling of fetch responses and errors.
 extension PartitionFetcher {

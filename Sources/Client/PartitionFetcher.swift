@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import Records
 
 /// Prefetches one partition, with one request in flight at a time.
 ///

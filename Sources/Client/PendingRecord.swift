@@ -1,4 +1,4 @@
-internal import Synchronization
+import Synchronization
 
 /// A handle for the result of a record that a producer has buffered.
 ///

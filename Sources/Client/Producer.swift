@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Records
+import Essentials
+import NIOCore
+import Records
 
 /// Sends records in batches to their partition leaders.
 ///

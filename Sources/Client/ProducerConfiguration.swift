@@ -1,4 +1,4 @@
-internal import Records
+import Records
 
 /// The replicas that must have a record before it is acknowledged.
 public enum Acks: String, Sendable, Hashable, CaseIterable {

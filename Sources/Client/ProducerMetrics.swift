@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Synchronization
+import Essentials
+import NIOCore
+import Synchronization
 
 /// A producer's cumulative counters and current buffer usage.
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Records
-internal import Synchronization
+import Essentials
+import NIOCore
+import Records
+import Synchronization
 
 /// The accumulator behind a lock, with the tasks that are waiting for buffer space or a flush.
 ///

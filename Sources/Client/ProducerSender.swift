@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import NIOCore
+import Protocol
+import RPC
 
 /// Sends the accumulator's batches to the partition leaders, and retries until they are acknowledged.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// Chooses the replica for each fetch of a partition: the leader, unless the selector prefers a follower.
 struct ReplicaRoute: Sendable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import RPC
+import Essentials
+import RPC
 
 /// Classifies a failure by whether and how to retry.
 enum FailureKind: Hashable, Sendable {

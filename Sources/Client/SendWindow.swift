@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// Tracks the unacknowledged batches of one partition in order, and decides which to send next.
 ///

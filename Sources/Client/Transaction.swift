@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import SwiftProtobuf
-internal import Synchronization
+import Essentials
+import NIOCore
+import Protocol
+import SwiftProtobuf
+import Synchronization
 
 /// One transaction of a `TransactionalProducer`, valid only inside its closure.
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Protocol
-internal import SwiftProtobuf
-internal import Synchronization
+import Essentials
+import Protocol
+import SwiftProtobuf
+import Synchronization
 
 /// Identifies one transaction, so that any process can commit or abort it.
 public struct TransactionToken: Sendable, Hashable, Codable {

@@ -1,9 +1,9 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
-internal import SwiftProtobuf
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import Records
+import SwiftProtobuf
 
 /// Encodes a produce request as a small header followed by the batches' own buffers, without copying them.
 enum ProduceRequestCoding {

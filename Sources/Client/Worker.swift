@@ -1,9 +1,9 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import NIOCore
-internal import Protocol
-internal import SwiftProtobuf
-internal import Synchronization
+import Essentials
+import FoundationEssentials
+import NIOCore
+import Protocol
+import SwiftProtobuf
+import Synchronization
 
 /// A record that is locked for one share consumer until it is acknowledged or the lock expires.
 public struct AcquiredRecord: Sendable, Hashable {

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// Listeners and security.
 extension NodeConfiguration {

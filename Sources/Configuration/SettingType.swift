@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// The parser and formatter for the values of a setting.
 struct SettingType<Value: Sendable>: Sendable {

@@ -1,4 +1,4 @@
-internal import Metadata
+import Metadata
 package import Essentials
 
 /// Plans moves that balance the load of the brokers while copying as little data as possible.

@@ -1,6 +1,6 @@
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A broker's observations and configuration, sent with each heartbeat.
 package struct BrokerReport: Equatable, Sendable {

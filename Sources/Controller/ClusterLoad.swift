@@ -1,5 +1,5 @@
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 package import Metadata
 
 /// The size of a partition's log and its client traffic.

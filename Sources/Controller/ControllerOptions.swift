@@ -1,6 +1,6 @@
 package import Configuration
 package import Essentials
-internal import Metadata
+import Metadata
 
 /// The configuration of the active controller.
 package struct ControllerOptions: Sendable {

@@ -1,6 +1,6 @@
 package import Access
 package import Essentials
-internal import Metadata
+import Metadata
 
 extension ControllerState {
     private static let maxAccessChanges = 1_000

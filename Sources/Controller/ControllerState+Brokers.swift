@@ -1,7 +1,7 @@
 package import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A broker's request to join the cluster.
 package struct RegistrationRequest: Equatable, Sendable {

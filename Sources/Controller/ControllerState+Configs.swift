@@ -1,6 +1,6 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 package import Metadata
 
 /// An incremental change to one config (KIP-339).

@@ -1,7 +1,7 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// An operator's request to elect partition leaders.
 package struct ElectionRequest: Equatable, Sendable {

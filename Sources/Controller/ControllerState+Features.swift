@@ -1,7 +1,7 @@
-internal import Access
+import Access
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// The levels of `metadata.version` that nodes have reported as supported.
 package struct HeardLevels: Equatable, Sendable {

@@ -1,7 +1,7 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A request to add partitions to a topic.
 package struct TopicGrowth: Equatable, Sendable {

@@ -1,7 +1,7 @@
-internal import Configuration
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import Configuration
+import Essentials
+import HashTreeCollections
+import Metadata
 
 /// X5: limits on partitions, per cluster and per principal; they count replicas, since each takes memory.
 extension ControllerState {

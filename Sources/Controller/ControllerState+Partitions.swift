@@ -1,5 +1,5 @@
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 package import Metadata
 
 /// A leader's request to change the ISR of its partitions.

@@ -1,6 +1,6 @@
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// The findings of `millrace cluster health` that only the active controller can detect.
 extension ControllerState {

@@ -1,6 +1,6 @@
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A range of producer ids reserved for one broker.
 package struct ProducerIDBlock: Equatable, Sendable {

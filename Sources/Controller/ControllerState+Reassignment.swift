@@ -1,7 +1,7 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A request to change the replicas of a partition (KIP-455).
 package struct ReassignmentRequest: Equatable, Sendable {

@@ -1,7 +1,7 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A broker's report on the state of its replicas' logs.
 package struct ReplicaReport: Equatable, Sendable {

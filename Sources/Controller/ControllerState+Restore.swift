@@ -1,7 +1,7 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A topic whose logs are on the brokers, but which the metadata has lost in whole or in part.
 package struct LostTopic: Equatable, Sendable {

@@ -1,7 +1,7 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 package struct NewTopic: Equatable, Sendable {
     package var name: String

@@ -1,6 +1,6 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 package import Metadata
 
 /// The state of the active controller: the speculative image and the brokers' sessions.

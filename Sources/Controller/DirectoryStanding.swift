@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Metadata
+import Essentials
+import Metadata
 
 /// Classifies a broker's log directories by comparing a registration with the previous one.
 struct DirectoryStanding {

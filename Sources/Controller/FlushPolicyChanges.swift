@@ -1,7 +1,7 @@
-internal import Configuration
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import Configuration
+import Essentials
+import HashTreeCollections
+import Metadata
 
 /// Tracks topics whose flush policy was recently changed from `interval` or `os`.
 ///

@@ -1,6 +1,6 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 package import Metadata
 
 /// The active controller's load balancing state; in memory only.

@@ -1,7 +1,7 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import HashTreeCollections
+import Metadata
 
 /// A leader that was chosen by comparing logs, and the bounds on what it may lack.
 package struct LeaderChoice: Equatable, Sendable {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import Essentials
+import HashTreeCollections
+import Metadata
 
 /// Collects the records of one command, and applies each to a copy of the image so that later steps see it.
 struct MetadataDraft {

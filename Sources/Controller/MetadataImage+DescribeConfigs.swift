@@ -1,6 +1,6 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 package import Metadata
 
 /// A config's effective value and its source.

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Metadata
+import Essentials
+import Metadata
 
 /// Computes one partition's next ISR, ELR and leader (KIP-966).
 ///

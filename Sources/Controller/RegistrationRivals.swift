@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Metadata
+import Essentials
+import Metadata
 
 /// Distinguishes a broker's dead predecessor from a second live process with the same id.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Metadata
+import Essentials
+import Metadata
 
 /// Assigns the replicas of a topic's partitions to brokers, one partition at a time.
 ///

@@ -1,5 +1,5 @@
 package import Essentials
-internal import HeapModule
+import HeapModule
 
 /// A timer queue with one deadline per name.
 ///

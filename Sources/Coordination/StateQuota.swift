@@ -1,5 +1,5 @@
 package import Essentials
-internal import Synchronization
+import Synchronization
 
 /// A broker's memory limit for one kind of client-created state, in total and per principal (X5).
 ///

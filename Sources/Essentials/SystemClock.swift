@@ -1,4 +1,4 @@
-internal import Glibc
+import Glibc
 
 /// The one place that reads the system's clocks.
 ///

@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// The maximum size of a member's metadata, summed over its protocols.
 private let maxMetadataBytes = 1 << 20

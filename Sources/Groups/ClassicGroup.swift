@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// A group that uses Kafka's classic protocol, in which the members compute the assignment.
 ///

@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// Classic members in a KIP-848 group, during a migration between the protocols.
 ///

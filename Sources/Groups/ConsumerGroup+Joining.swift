@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// The maximum number of topics in a subscription, and the maximum total length of their names.
 private let maxTopics = 10_000

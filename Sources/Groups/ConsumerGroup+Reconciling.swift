@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 extension ConsumerGroup {
     /// Moves members toward their targets by revoking surplus partitions and assigning unowned ones.

@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// A pending request to a member's client-side assignor.
 struct AssignorTask: Sendable {

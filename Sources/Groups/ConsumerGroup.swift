@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// A group with coordinator-driven assignment (KIP-848).
 ///

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// Kafka's embedded `consumer` protocol, in which classic members exchange subscriptions and assignments.
 ///

@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 extension GroupCoordinator {
     /// Traps if the state is inconsistent or violates G1, G2, G3, G7 or X5.

@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 extension GroupCoordinator {
     /// Handles a member that joins or reconnects with a stream.

@@ -1,4 +1,4 @@
-internal import Coordination
+import Coordination
 package import Essentials
 
 /// Offsets sent in an open transaction, which become visible only when it commits (T13).

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// The errors returned to members, each with the action to take.
 extension Failure {

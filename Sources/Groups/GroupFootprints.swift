@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// Estimates of resident memory in bytes, by which groups are charged (X5).
 enum Footprint {

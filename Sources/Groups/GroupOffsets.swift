@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// The committed offsets of one group.
 struct GroupOffsets: Sendable {

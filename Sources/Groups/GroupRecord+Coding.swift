@@ -1,9 +1,9 @@
 package import Coordination
 package import Essentials
-internal import Protocol
-internal import SwiftProtobuf
+import Protocol
+import SwiftProtobuf
 
-internal import FoundationEssentials
+import FoundationEssentials
 
 /// The key prefixes; those from 100 up avoid the range that Kafka uses.
 private enum KeyKind {

@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// The environment and output of a step, shared by all groups; only `output` is reset between steps.
 struct StepContext: Sendable {

@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 extension EventLoop {
     /// Runs `body` after the event loop has polled its sockets.

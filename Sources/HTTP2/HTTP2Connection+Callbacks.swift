@@ -1,5 +1,5 @@
-internal import CNghttp2
-internal import NIOCore
+import CNghttp2
+import NIOCore
 
 /// The nghttp2 callbacks, which run only inside `receive` and `drain`.
 extension HTTP2Connection {

@@ -1,4 +1,4 @@
-internal import CNghttp2
+import CNghttp2
 package import NIOCore
 
 /// PINGs that prove that the peer has recently received data from this end.

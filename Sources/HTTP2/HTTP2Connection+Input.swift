@@ -1,5 +1,5 @@
-internal import CNghttp2
-internal import NIOCore
+import CNghttp2
+import NIOCore
 
 /// The input path, from the channel to nghttp2.
 extension HTTP2Connection {

@@ -1,5 +1,5 @@
-internal import CNghttp2
-internal import NIOCore
+import CNghttp2
+import NIOCore
 
 /// The output path, from nghttp2 and the streams to the channel.
 extension HTTP2Connection {

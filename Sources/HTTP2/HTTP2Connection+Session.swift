@@ -1,4 +1,4 @@
-internal import CNghttp2
+import CNghttp2
 
 extension HTTP2Connection {
     /// Creates an nghttp2 session with the local SETTINGS queued; returns `nil` if allocation fails.

@@ -1,5 +1,5 @@
-internal import CNghttp2
-internal import NIOCore
+import CNghttp2
+import NIOCore
 
 /// Keepalive timeouts and graceful shutdown.
 extension HTTP2Connection {

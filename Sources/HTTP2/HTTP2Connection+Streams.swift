@@ -1,4 +1,4 @@
-internal import CNghttp2
+import CNghttp2
 
 /// Stream management.
 extension HTTP2Connection {

@@ -1,5 +1,5 @@
-internal import CNghttp2
-internal import Glibc
+import CNghttp2
+import Glibc
 package import NIOCore
 
 /// Why a connection ended.

@@ -1,4 +1,4 @@
-internal import CNghttp2
+import CNghttp2
 
 extension HTTP2Headers {
     /// Calls `body` with the fields in nghttp2's format; the pointers are valid only during the call.

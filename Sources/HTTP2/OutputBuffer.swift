@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// Coalesces small outgoing frames into one write.
 struct OutputBuffer {

@@ -1,5 +1,5 @@
-internal import CNghttp2
-internal import Essentials
+import CNghttp2
+import Essentials
 
 /// The nghttp2 callback table and options, shared by all sessions.
 ///

@@ -1,6 +1,6 @@
-internal import CCrypto
-internal import Essentials
-internal import FoundationEssentials
+import CCrypto
+import Essentials
+import FoundationEssentials
 
 /// A hash function, with libcrypto's HMAC, PBKDF2 and signature verification.
 package enum Digest: Sendable {

@@ -1,5 +1,5 @@
 package import Essentials
-internal import SwiftProtobuf
+import SwiftProtobuf
 
 /// The public keys with which an issuer signs tokens: a JSON Web Key Set (RFC 7517).
 package struct SigningKeys: Equatable, Sendable {

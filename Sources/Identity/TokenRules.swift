@@ -1,5 +1,5 @@
 package import Essentials
-internal import SwiftProtobuf
+import SwiftProtobuf
 
 /// Validates bearer tokens: signed JSON Web Tokens issued for this cluster (RFC 7519, RFC 8725).
 package struct TokenRules: Sendable {

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 package import NIOCore
 
 /// The header fields common to all requests.

@@ -1,5 +1,5 @@
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 
 /// The ids of the most recently deleted topics.
 ///

@@ -1,5 +1,5 @@
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 
 /// What a broker does with a log that it finds on its disk.
 package enum LogFate: Equatable, Sendable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import HashTreeCollections
+import Essentials
+import HashTreeCollections
 
 extension MetadataDelta {
     /// Computes the difference between two images, for when a snapshot replaces the records between them.

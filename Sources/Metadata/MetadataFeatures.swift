@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// The cluster's versioned features, and the levels that this release supports (KIP-584).
 package enum MetadataFeatures {

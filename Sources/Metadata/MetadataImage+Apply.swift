@@ -1,6 +1,6 @@
-internal import Access
+import Access
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 
 extension MetadataImage {
     /// Applies the record at `offset`.

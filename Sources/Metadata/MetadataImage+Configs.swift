@@ -1,6 +1,6 @@
 package import Configuration
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 
 /// The effective settings of a topic, a broker or the cluster: `image.settings(of: .topic("t")).segmentBytes`.
 ///

@@ -1,5 +1,5 @@
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 
 extension MetadataImage {
     /// Names partitions for an operator, such as "5 partitions (a-0, a-1, b-0, ...)".

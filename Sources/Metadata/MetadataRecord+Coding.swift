@@ -1,10 +1,10 @@
-internal import Configuration
-internal import Access
-internal import Essentials
-internal import Protocol
-internal import SwiftProtobuf
+import Configuration
+import Access
+import Essentials
+import Protocol
+import SwiftProtobuf
 
-internal import FoundationEssentials
+import FoundationEssentials
 
 extension MetadataRecord {
     /// The record as one protobuf `MetadataRecord`.

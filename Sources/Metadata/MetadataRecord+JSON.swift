@@ -1,6 +1,6 @@
-internal import Configuration
-internal import Access
-internal import Essentials
+import Configuration
+import Access
+import Essentials
 
 extension MetadataRecord {
     /// What kind of record it is: `partitionChange`.

@@ -1,6 +1,6 @@
-internal import Configuration
+import Configuration
 
-internal import Essentials
+import Essentials
 
 extension MetadataRecord {
     /// An upper bound on the record's size in a batch, mostly computed without encoding it.

@@ -1,6 +1,6 @@
-internal import Access
+import Access
 package import Essentials
-internal import HashTreeCollections
+import HashTreeCollections
 
 extension MetadataImage {
     /// Returns the records that rebuild this image, generated lazily, one topic at a time.

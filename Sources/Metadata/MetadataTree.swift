@@ -1,5 +1,5 @@
-internal import Essentials
-internal import HashTreeCollections
+import Essentials
+import HashTreeCollections
 
 /// The content at one path of the metadata tree.
 package enum MetadataNode: Equatable, Sendable {

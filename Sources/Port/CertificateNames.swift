@@ -1,4 +1,4 @@
-internal import Glibc
+import Glibc
 
 /// The names in an X.509 certificate: its subject, and its subject alternative names (RFC 5280).
 struct CertificateNames {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
+import Essentials
+import Logging
+import NIOCore
 
 /// Buffers a connection's input until its protocol is detected, then passes it to the protocol handler and leaves the
 /// pipeline.

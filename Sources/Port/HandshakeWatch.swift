@@ -1,6 +1,6 @@
-internal import NIOCore
-internal import NIOSSL
-internal import NIOTLS
+import NIOCore
+import NIOSSL
+import NIOTLS
 
 /// Verifies the server's host name, and reports the result of the TLS handshake once.
 final class HandshakeWatch: ChannelInboundHandler {

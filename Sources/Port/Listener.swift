@@ -1,6 +1,6 @@
 package import Logging
 package import NIOCore
-internal import NIOPosix
+import NIOPosix
 
 /// A listening TCP port that several protocols share.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Synchronization
+import Essentials
+import Synchronization
 
 /// One connection's usage of the `MemoryBudget`.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Synchronization
+import Essentials
+import NIOCore
+import Synchronization
 
 /// Memory for responses, which is reserved before their records are read.
 ///

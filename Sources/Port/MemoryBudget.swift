@@ -1,6 +1,6 @@
 package import Essentials
 package import Logging
-internal import Synchronization
+import Synchronization
 
 /// Bounds all memory that a node holds for its clients (X1).
 ///

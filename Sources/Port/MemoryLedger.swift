@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
+import Essentials
+import Logging
+import NIOCore
 
 /// The state of a `MemoryBudget` and its decisions; used under the budget's lock only.
 struct MemoryLedger {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import Synchronization
+import Essentials
+import Logging
+import NIOCore
+import Synchronization
 
 /// Tracks a listener's open connections, enforces the connection limits, and closes the connections at shutdown.
 ///

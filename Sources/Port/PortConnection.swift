@@ -1,5 +1,5 @@
 package import Essentials
-internal import Logging
+import Logging
 package import NIOCore
 
 /// A connection that a listener has accepted.

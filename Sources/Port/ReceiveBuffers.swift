@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// The size of a connection's socket reads.
 ///

@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// Selects the protocol handler for a connection from its first bytes.
 struct Reception: Sendable {

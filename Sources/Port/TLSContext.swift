@@ -1,9 +1,9 @@
 package import Essentials
-internal import FoundationEssentials
+import FoundationEssentials
 package import Logging
 package import NIOCore
-internal import NIOSSL
-internal import Synchronization
+import NIOSSL
+import Synchronization
 
 /// A client's or server's TLS configuration, loaded from PEM files that can be reloaded at run time.
 package final class TLSContext: Sendable {

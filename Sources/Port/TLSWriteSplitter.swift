@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// Flushes large writes to TLS in parts.
 ///

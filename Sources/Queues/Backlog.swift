@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Records
+import Essentials
+import Records
 
 /// The unfinished records of one partition, indexed so that no operation on one record scans the others (SG2).
 ///

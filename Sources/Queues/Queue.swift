@@ -1,6 +1,6 @@
-internal import Coordination
+import Coordination
 package import Essentials
-internal import Records
+import Records
 
 /// A share group: its share-partitions and its parked acquire requests.
 package struct Queue: Sendable {

@@ -1,6 +1,6 @@
 package import Coordination
 package import Essentials
-internal import Records
+import Records
 
 /// The state machine for the share groups of one `__share_group_state` partition (KIP-932).
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 package import Records
 
 /// The delivery state of a record that a share group has read and not finished.

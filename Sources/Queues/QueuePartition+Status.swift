@@ -1,4 +1,4 @@
-internal import Coordination
+import Coordination
 package import Essentials
 
 /// The reason why a share group is blocked in a partition (SG5).

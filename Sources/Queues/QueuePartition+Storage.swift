@@ -1,7 +1,7 @@
-internal import Coordination
-internal import Essentials
-internal import Protocol
-internal import SwiftProtobuf
+import Coordination
+import Essentials
+import Protocol
+import SwiftProtobuf
 
 /// A partition is stored as a header and, from metadata level 7 on, as backlog pages.
 ///

@@ -1,6 +1,6 @@
-internal import Coordination
+import Coordination
 package import Essentials
-internal import Records
+import Records
 
 /// A share-partition: the delivery state of one share group in one partition (KIP-932).
 ///

@@ -1,7 +1,7 @@
-internal import Coordination
-internal import Essentials
-internal import Protocol
-internal import SwiftProtobuf
+import Coordination
+import Essentials
+import Protocol
+import SwiftProtobuf
 
 /// A record of `__share_group_state`; a `nil` value is a tombstone.
 enum QueueRecord {

@@ -1,5 +1,5 @@
 #if DEBUG
-    internal import Glibc
+    import Glibc
 
     /// The `BrokenRule` that this process violates on purpose; debug builds only.
     ///

@@ -1,4 +1,4 @@
-internal import Configuration
+import Configuration
 package import Essentials
 package import Raft
 

@@ -1,6 +1,6 @@
 package import Essentials
 package import Logging
-internal import Synchronization
+import Synchronization
 
 /// Logs slow and failed calls, with their trace ids.
 ///

@@ -1,5 +1,5 @@
-internal import HTTP2
-internal import NIOCore
+import HTTP2
+import NIOCore
 
 /// The transport of one server call: an HTTP/2 stream, or an HTTP/1.1 request and its response.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import HTTP2
-internal import NIOCore
+import Essentials
+import HTTP2
+import NIOCore
 
 /// The client side of one call.
 ///

@@ -1,12 +1,12 @@
-internal import Essentials
-internal import HTTP2
-internal import Logging
-internal import NIOCore
-internal import NIOPosix
-internal import Port
+import Essentials
+import HTTP2
+import Logging
+import NIOCore
+import NIOPosix
+import Port
 
 #if canImport(Glibc)
-    internal import Glibc
+    import Glibc
 #endif
 
 /// Manages a client's connection and the calls that wait for it.

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import SwiftProtobuf
+import Essentials
+import NIOCore
+import SwiftProtobuf
 
 /// The leader hint of a failed call: a JSON object, in the gRPC trailer `millrace-leader` or in Connect's error
 /// details.

@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// An item with a deadline.
 protocol Expiring: AnyObject {

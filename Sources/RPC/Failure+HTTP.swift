@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 extension Failure.Status {
     /// The HTTP status that goes with an error of the Connect protocol.

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import HTTP2
+import Essentials
+import HTTP2
 package import NIOCore
-internal import SwiftProtobuf
+import SwiftProtobuf
 
 extension Failure {
     /// Keeps the trailers within a client's header size limit.

@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// `grpc.health.v1.Health/Check`, which reports SERVING whenever the process responds.
 enum HealthService {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import SwiftProtobuf
+import Essentials
+import NIOCore
+import SwiftProtobuf
 
 /// The innermost JSON value that fails to decode, found by decoding one member or element at a time.
 struct JSONFault {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// gRPC's five-byte message prefix: a compression flag and the length.
 enum MessageFraming {

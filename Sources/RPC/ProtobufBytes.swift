@@ -1,5 +1,5 @@
-internal import NIOCore
-internal import SwiftProtobuf
+import NIOCore
+import SwiftProtobuf
 
 /// Lets protobuf read from and write to a `ByteBuffer` in place.
 struct ProtobufBytes: SwiftProtobufContiguousBytes {

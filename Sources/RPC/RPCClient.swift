@@ -1,9 +1,9 @@
 package import Essentials
-internal import HTTP2
+import HTTP2
 package import Logging
 package import NIOCore
 package import SwiftProtobuf
-internal import Synchronization
+import Synchronization
 
 /// An RPC client for one address, whose HTTP/2 connection is opened by the first call.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import HTTP2
+import Essentials
+import HTTP2
 package import Logging
 package import NIOCore
 package import Port

@@ -1,4 +1,4 @@
-internal import HTTP2
+import HTTP2
 
 /// The limits and timeouts of one end of an RPC connection.
 package struct RPCLimits: Sendable, Hashable {

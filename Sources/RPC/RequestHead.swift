@@ -1,6 +1,6 @@
-internal import Essentials
-internal import HTTP2
-internal import NIOCore
+import Essentials
+import HTTP2
+import NIOCore
 
 /// A request's header fields, parsed in one pass.
 struct RequestHead {

@@ -1,5 +1,5 @@
 package import Essentials
-internal import HTTP2
+import HTTP2
 package import NIOCore
 package import SwiftProtobuf
 

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import HTTP2
-internal import NIOCore
+import Essentials
+import HTTP2
+import NIOCore
 
 extension ServerCall {
     /// Identifies the connection while it is open.

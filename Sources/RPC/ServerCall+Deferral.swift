@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// Defers a call whose authentication is rate limited (X10: attempts queue behind failed ones from the same address).
 extension ServerCall {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import HTTP2
-internal import NIOCore
-internal import Port
+import Essentials
+import HTTP2
+import NIOCore
+import Port
 
 /// Memory accounting of a call (X1: a request is admitted before its memory is allocated).
 extension ServerCall {

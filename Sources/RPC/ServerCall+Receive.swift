@@ -1,7 +1,7 @@
-internal import Essentials
-internal import HTTP2
-internal import NIOCore
-internal import Port
+import Essentials
+import HTTP2
+import NIOCore
+import Port
 
 /// Receives the request and passes it to its handler.
 extension ServerCall {

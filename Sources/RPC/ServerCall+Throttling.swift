@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// Delays calls that exceed a quota.
 extension ServerCall {

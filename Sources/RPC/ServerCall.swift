@@ -1,9 +1,9 @@
 package import Essentials
-internal import HTTP2
+import HTTP2
 package import NIOCore
 package import Port
 package import SwiftProtobuf
-internal import Telemetry
+import Telemetry
 
 /// The server side of one call.
 ///

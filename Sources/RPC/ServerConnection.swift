@@ -1,9 +1,9 @@
-internal import Essentials
-internal import HTTP2
-internal import Logging
-internal import NIOCore
-internal import Port
-internal import Telemetry
+import Essentials
+import HTTP2
+import Logging
+import NIOCore
+import Port
+import Telemetry
 
 /// The server side of one connection, which starts calls and charges their memory to its account.
 ///

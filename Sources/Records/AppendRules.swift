@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 package import NIOCore
 
 /// Validates produced batches on the leader, and converts them to their stored form.

@@ -1,4 +1,4 @@
-internal import CCRC32C
+import CCRC32C
 
 /// CRC-32C (Castagnoli), the checksum of record batches.
 package enum CRC32C {

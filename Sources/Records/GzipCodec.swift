@@ -1,6 +1,6 @@
-internal import CZlib
-internal import Essentials
-internal import NIOCore
+import CZlib
+import Essentials
+import NIOCore
 
 /// The gzip format (RFC 1952), with one or more concatenated members.
 enum GzipCodec {

@@ -1,6 +1,6 @@
-internal import CLZ4
-internal import Essentials
-internal import NIOCore
+import CLZ4
+import Essentials
+import NIOCore
 
 /// The LZ4 frame format, with one or more concatenated frames.
 enum LZ4Codec {

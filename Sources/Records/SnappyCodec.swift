@@ -1,6 +1,6 @@
-internal import CSnappy
-internal import Essentials
-internal import NIOCore
+import CSnappy
+import Essentials
+import NIOCore
 
 /// Snappy in the xerial framing that Kafka's clients write; also reads the single raw block that some others write.
 ///

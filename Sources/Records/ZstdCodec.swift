@@ -1,7 +1,7 @@
-internal import CZstd
-internal import Essentials
-internal import NIOCore
-internal import Synchronization
+import CZstd
+import Essentials
+import NIOCore
+import Synchronization
 
 /// Zstandard (RFC 8878), with one or more concatenated frames.
 ///

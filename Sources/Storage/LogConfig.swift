@@ -1,4 +1,4 @@
-internal import Configuration
+import Configuration
 
 /// The on-disk settings of one log, with the topic defaults.
 package struct LogConfig: Sendable, Hashable {

@@ -1,4 +1,4 @@
-internal import Glibc
+import Glibc
 
 @_silgen_name("pthread_setname_np")
 private func setThreadName(_ thread: pthread_t, _ name: UnsafePointer<CChar>) -> Int32

@@ -1,4 +1,4 @@
-internal import NIOCore
+import NIOCore
 
 /// A fixed number of threads that run blocking jobs in submission order, off the event loops.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Synchronization
+import Essentials
+import Synchronization
 
 /// Counts and times the requests of one event loop.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Synchronization
+import Essentials
+import Synchronization
 
 /// The latency and error metrics of the requests that a node receives over one protocol.
 package final class CallMeters: Sendable {

@@ -1,6 +1,6 @@
-internal import CoreMetrics
-internal import Essentials
-internal import Synchronization
+import CoreMetrics
+import Essentials
+import Synchronization
 
 /// The storage behind a swift-metrics counter, gauge or timer.
 protocol Instrument: AnyObject, Sendable {

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// The name, type and help text of a Prometheus metric.
 ///

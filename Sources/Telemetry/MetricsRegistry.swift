@@ -1,5 +1,5 @@
 package import CoreMetrics
-internal import Synchronization
+import Synchronization
 
 /// A swift-metrics backend that stores values until they are scraped.
 ///

@@ -1,8 +1,8 @@
-internal import Coordination
+import Coordination
 package import Essentials
-internal import FoundationEssentials
+import FoundationEssentials
 package import Protocol
-internal import SwiftProtobuf
+import SwiftProtobuf
 
 extension Transaction {
     /// Distinct from kind 0, which Kafka uses for its own transaction record format.

@@ -1,5 +1,5 @@
-internal import Coordination
-internal import Essentials
+import Coordination
+import Essentials
 
 /// The state of one transactional id: its producer and its latest transaction.
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Records
-internal import Testing
+import Essentials
+import NIOCore
+import Records
+import Testing
 
 @testable internal import Millrace
 

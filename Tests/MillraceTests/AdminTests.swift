@@ -1,13 +1,13 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import NIOPosix
-internal import Port
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
-internal import Synchronization
-internal import Testing
+import Essentials
+import Logging
+import NIOCore
+import NIOPosix
+import Port
+import Protocol
+import RPC
+import SwiftProtobuf
+import Synchronization
+import Testing
 
 @testable internal import Millrace
 

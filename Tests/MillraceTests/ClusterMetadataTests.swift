@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Protocol
-internal import Testing
+import Essentials
+import Protocol
+import Testing
 
 @testable internal import Millrace
 

@@ -1,14 +1,14 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import Logging
-internal import NIOCore
-internal import NIOPosix
-internal import Port
-internal import Protocol
-internal import RPC
-internal import Records
-internal import Storage
-internal import Synchronization
+import Essentials
+import FoundationEssentials
+import Logging
+import NIOCore
+import NIOPosix
+import Port
+import Protocol
+import RPC
+import Records
+import Storage
+import Synchronization
 
 @testable internal import Millrace
 

@@ -1,11 +1,11 @@
-internal import Coordination
-internal import Essentials
-internal import Groups
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
-internal import Synchronization
+import Coordination
+import Essentials
+import Groups
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
+import Synchronization
 
 /// The group coordinator of a `FakeCluster`: the real state machine without a log, so every step commits at once.
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Synchronization
-internal import Testing
+import Essentials
+import NIOCore
+import Synchronization
+import Testing
 
 @testable internal import Millrace
 

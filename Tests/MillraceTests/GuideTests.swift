@@ -1,8 +1,8 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import NIOCore
-internal import Synchronization
-internal import Testing
+import Essentials
+import FoundationEssentials
+import NIOCore
+import Synchronization
+import Testing
 
 @testable internal import Millrace
 

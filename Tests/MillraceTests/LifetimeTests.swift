@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import RPC
-internal import Synchronization
-internal import Testing
+import Essentials
+import NIOCore
+import RPC
+import Synchronization
+import Testing
 
 @testable internal import Millrace
 

@@ -1,6 +1,6 @@
-internal import NIOCore
-internal import Synchronization
-internal import Testing
+import NIOCore
+import Synchronization
+import Testing
 
 @testable internal import Millrace
 

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Testing
+import Essentials
+import Testing
 
 @testable internal import Millrace
 

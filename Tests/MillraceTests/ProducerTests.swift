@@ -1,10 +1,10 @@
-internal import Essentials
-internal import NIOCore
-internal import RPC
-internal import Records
-internal import Storage
-internal import Synchronization
-internal import Testing
+import Essentials
+import NIOCore
+import RPC
+import Records
+import Storage
+import Synchronization
+import Testing
 
 @testable internal import Millrace
 

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import RPC
-internal import Testing
+import Essentials
+import RPC
+import Testing
 
 @testable internal import Millrace
 

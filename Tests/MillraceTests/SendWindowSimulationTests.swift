@@ -1,10 +1,10 @@
-internal import Essentials
-internal import Foundation
-internal import NIOCore
-internal import Records
-internal import SimulationSupport
-internal import Storage
-internal import Testing
+import Essentials
+import Foundation
+import NIOCore
+import Records
+import SimulationSupport
+import Storage
+import Testing
 
 @testable internal import Millrace
 

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Testing
+import Essentials
+import NIOCore
+import Testing
 
 @testable internal import Millrace
 

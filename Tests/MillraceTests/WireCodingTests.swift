@@ -1,9 +1,9 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import NIOCore
-internal import Protocol
-internal import SwiftProtobuf
-internal import Testing
+import Essentials
+import FoundationEssentials
+import NIOCore
+import Protocol
+import SwiftProtobuf
+import Testing
 
 @testable internal import Millrace
 

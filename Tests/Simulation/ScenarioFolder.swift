@@ -1,4 +1,4 @@
-internal import Foundation
+import Foundation
 
 /// Scenario files: a command, `----`, then its expected output, up to an empty line.
 ///

@@ -1,5 +1,5 @@
 import Configuration
-internal import Controller
+import Controller
 import Essentials
 import Glibc
 import HashTreeCollections

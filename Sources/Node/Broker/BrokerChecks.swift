@@ -1,10 +1,10 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Logging
-internal import Metadata
-internal import NIOCore
+import Configuration
+import Controller
+import Essentials
+import HashTreeCollections
+import Logging
+import Metadata
+import NIOCore
 
 /// Checks periodically that this broker's data loops, its peers and their copies make progress.
 ///

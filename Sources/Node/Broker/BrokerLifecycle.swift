@@ -1,11 +1,11 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Logging
-internal import Metadata
-internal import NIOCore
-internal import Synchronization
+import Configuration
+import Controller
+import Essentials
+import HashTreeCollections
+import Logging
+import Metadata
+import NIOCore
+import Synchronization
 
 /// Keeps this broker's place in the cluster: registration, heartbeats, controlled shutdown.
 ///

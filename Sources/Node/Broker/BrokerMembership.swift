@@ -1,6 +1,6 @@
-internal import Controller
-internal import Essentials
-internal import NIOCore
+import Controller
+import Essentials
+import NIOCore
 
 /// A broker's membership in the cluster: what became of it so far, and what has to be done next.
 ///

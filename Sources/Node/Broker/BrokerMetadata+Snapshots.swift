@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Metadata
-internal import Quorum
-internal import Raft
+import Essentials
+import Metadata
+import Quorum
+import Raft
 
 /// The broker's copy as a snapshot, and back.
 extension BrokerMetadata {

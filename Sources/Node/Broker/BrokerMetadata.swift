@@ -1,9 +1,9 @@
-internal import Essentials
-internal import Logging
-internal import Metadata
-internal import NIOCore
-internal import Quorum
-internal import Synchronization
+import Essentials
+import Logging
+import Metadata
+import NIOCore
+import Quorum
+import Synchronization
 
 /// The broker's copy of the cluster's metadata, kept by replaying the committed metadata log.
 ///

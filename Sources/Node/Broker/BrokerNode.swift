@@ -1,12 +1,12 @@
 package import Configuration
-internal import Essentials
+import Essentials
 package import Logging
-internal import NIOCore
-internal import NIOPosix
-internal import Port
-internal import Quorum
-internal import Storage
-internal import Synchronization
+import NIOCore
+import NIOPosix
+import Port
+import Quorum
+import Storage
+import Synchronization
 package import Telemetry
 
 /// One broker process: an observer of the metadata log that hosts replicas and serves clients.

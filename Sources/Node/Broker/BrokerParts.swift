@@ -1,13 +1,13 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import Logging
-internal import Metadata
-internal import NIOCore
-internal import Port
-internal import Quorum
-internal import RPC
-internal import Storage
+import Configuration
+import Controller
+import Essentials
+import Logging
+import Metadata
+import NIOCore
+import Port
+import Quorum
+import RPC
+import Storage
 
 /// What a broker is made of.
 ///

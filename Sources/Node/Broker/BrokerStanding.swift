@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// What a broker knows of its place in the cluster, for those who read from it.
 struct BrokerStanding: Sendable, Equatable {

@@ -1,6 +1,6 @@
-internal import Controller
-internal import Essentials
-internal import Replication
+import Controller
+import Essentials
+import Replication
 
 /// What a broker asks of the active controller, whichever node that is by then.
 ///

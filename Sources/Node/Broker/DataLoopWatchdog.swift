@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import NIOPosix
-internal import Synchronization
+import Essentials
+import NIOCore
+import NIOPosix
+import Synchronization
 
 /// Notices data event loops that make no progress (C16).
 ///

@@ -1,10 +1,10 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import Logging
-internal import Metadata
-internal import NIOCore
-internal import RPC
+import Configuration
+import Controller
+import Essentials
+import Logging
+import Metadata
+import NIOCore
+import RPC
 
 /// Probes every other active broker at its advertised address, for the controller to decide who is ready (C16).
 ///

@@ -1,4 +1,4 @@
-internal import Configuration
+import Configuration
 import Essentials
 import Logging
 import NIOCore

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Replication
+import Essentials
+import Replication
 
 /// Notices brokers whose copies for a reassignment come no closer to this leader's log end.
 ///

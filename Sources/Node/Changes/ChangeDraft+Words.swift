@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Metadata
+import Essentials
+import Metadata
 
 extension ChangeDraft {
     /// So many events, topics or nodes are named in one sentence.

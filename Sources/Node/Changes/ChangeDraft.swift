@@ -1,8 +1,8 @@
-internal import Access
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import SwiftProtobuf
+import Access
+import Essentials
+import HashTreeCollections
+import Metadata
+import SwiftProtobuf
 
 /// What one batch of the metadata log, or a row of like ones, has decided; `ChangeDraft+Words` says it in a sentence.
 struct ChangeDraft: Sendable {

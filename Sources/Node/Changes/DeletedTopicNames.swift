@@ -1,5 +1,5 @@
-internal import DequeModule
-internal import Essentials
+import DequeModule
+import Essentials
 
 /// The names of the topics that were deleted last, in memory only: the metadata keep no more than their ids.
 struct DeletedTopicNames: Sendable {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import Quorum
+import Essentials
+import HashTreeCollections
+import Metadata
+import Quorum
 
 /// Something that has happened to the cluster, for people.
 struct ClusterChange: Equatable, Sendable {

@@ -1,9 +1,9 @@
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Logging
-internal import Metadata
-internal import NIOCore
+import Controller
+import Essentials
+import HashTreeCollections
+import Logging
+import Metadata
+import NIOCore
 
 /// What brokers tell of their load, and the partitions that move because of it.
 extension ActiveController {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Metadata
-internal import NIOCore
+import Essentials
+import Metadata
+import NIOCore
 
 /// Reads of the metadata, which only a controller answers that still leads.
 extension ActiveController {

@@ -1,8 +1,8 @@
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Logging
-internal import Metadata
+import Controller
+import Essentials
+import HashTreeCollections
+import Logging
+import Metadata
 
 /// Writes what has changed to the log that operators read.
 extension ActiveController {

@@ -1,9 +1,9 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Quorum
-internal import Raft
+import Controller
+import Essentials
+import Metadata
+import NIOCore
+import Quorum
+import Raft
 
 /// The committed image as a snapshot, and back; and what the quorum says of its voters.
 extension ActiveController {

@@ -1,10 +1,10 @@
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Logging
-internal import Metadata
-internal import NIOCore
-internal import Quorum
+import Controller
+import Essentials
+import HashTreeCollections
+import Logging
+import Metadata
+import NIOCore
+import Quorum
 
 /// The metadata log, as far as decisions are written to it.
 protocol ProposalLog: AnyObject {

@@ -1,8 +1,8 @@
-internal import Access
-internal import Controller
-internal import Essentials
-internal import Protocol
-internal import SwiftProtobuf
+import Access
+import Controller
+import Essentials
+import Protocol
+import SwiftProtobuf
 
 /// A request that the active controller serves; Kafka's admin requests are translated into these.
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Quorum
+import Essentials
+import Metadata
+import NIOCore
+import Quorum
 
 /// Some changes of the cluster, the newest first.
 struct ChangesPage: Sendable {

@@ -1,8 +1,8 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
-internal import Quorum
-internal import Raft
+import Controller
+import Essentials
+import Metadata
+import Quorum
+import Raft
 
 /// Nodes: who there is, and who is forgotten.
 extension AdminService {

@@ -1,8 +1,8 @@
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Identity
-internal import Metadata
+import Controller
+import Essentials
+import HashTreeCollections
+import Identity
+import Metadata
 
 /// Feature levels.
 extension AdminService {

@@ -1,6 +1,6 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
+import Controller
+import Essentials
+import Metadata
 
 /// How busy brokers and partitions are.
 extension AdminService {

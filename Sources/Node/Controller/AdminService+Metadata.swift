@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Metadata
-internal import Quorum
+import Essentials
+import Metadata
+import Quorum
 
 /// A look at the metadata itself: the image as a tree, the log record by record.
 extension AdminService {

@@ -1,5 +1,5 @@
-internal import Controller
-internal import Essentials
+import Controller
+import Essentials
 
 /// Where partitions are, and who leads them.
 extension AdminService {

@@ -1,10 +1,10 @@
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Quorum
-internal import Raft
+import Controller
+import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Quorum
+import Raft
 
 /// The quorum, as far as an operator asks of it.
 protocol QuorumControl: AnyObject {

@@ -1,8 +1,8 @@
-internal import Configuration
-internal import Controller
-internal import Coordination
-internal import Essentials
-internal import Metadata
+import Configuration
+import Controller
+import Coordination
+import Essentials
+import Metadata
 
 /// What operators ask of the cluster, and only the active controller can answer.
 ///

@@ -1,9 +1,9 @@
-internal import Configuration
-internal import Essentials
-internal import HashTreeCollections
-internal import Logging
-internal import Metadata
-internal import NIOCore
+import Configuration
+import Essentials
+import HashTreeCollections
+import Logging
+import Metadata
+import NIOCore
 
 /// The connection over which a broker speaks to this controller.
 ///

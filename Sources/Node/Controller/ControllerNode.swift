@@ -1,14 +1,14 @@
 package import Configuration
-internal import Essentials
+import Essentials
 package import Logging
-internal import Metadata
-internal import NIOCore
-internal import NIOPosix
-internal import Port
-internal import Quorum
-internal import RPC
-internal import Storage
-internal import Synchronization
+import Metadata
+import NIOCore
+import NIOPosix
+import Port
+import Quorum
+import RPC
+import Storage
+import Synchronization
 package import Telemetry
 
 /// One controller process: a voter of the metadata quorum, and the active controller while it leads.

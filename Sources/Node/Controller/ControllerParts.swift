@@ -1,12 +1,12 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import Logging
-internal import Metadata
-internal import NIOCore
-internal import Quorum
-internal import RPC
-internal import Storage
+import Configuration
+import Controller
+import Essentials
+import Logging
+import Metadata
+import NIOCore
+import Quorum
+import RPC
+import Storage
 
 /// What a controller is made of, and the timers that drive it.
 ///

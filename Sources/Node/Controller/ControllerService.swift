@@ -1,7 +1,7 @@
-internal import Controller
-internal import Essentials
-internal import Logging
-internal import Metadata
+import Controller
+import Essentials
+import Logging
+import Metadata
 
 /// What brokers ask of the active controller: `ControllerPeer` is the broker's side of it.
 ///

@@ -1,11 +1,11 @@
-internal import Access
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import Identity
-internal import Metadata
-internal import Protocol
-internal import RPC
+import Access
+import Configuration
+import Controller
+import Essentials
+import Identity
+import Metadata
+import Protocol
+import RPC
 
 /// `millrace.v1.Access`, as far as a broker does more than pass calls on.
 enum AccessDoor {

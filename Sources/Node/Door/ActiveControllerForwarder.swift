@@ -1,11 +1,11 @@
-internal import Configuration
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import Quorum
-internal import RPC
-internal import SwiftProtobuf
-internal import Synchronization
+import Configuration
+import Essentials
+import Logging
+import NIOCore
+import Quorum
+import RPC
+import SwiftProtobuf
+import Synchronization
 
 /// Passes gRPC and JSON calls on to the active controller, byte for byte, from any node.
 ///

@@ -1,8 +1,8 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
-internal import Protocol
-internal import Raft
+import Controller
+import Essentials
+import Metadata
+import Protocol
+import Raft
 
 extension AdminDoor {
     static let cluster = [

@@ -1,7 +1,7 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
-internal import Protocol
+import Controller
+import Essentials
+import Metadata
+import Protocol
 
 extension AdminDoor {
     static let configs = [

@@ -1,6 +1,6 @@
-internal import Controller
-internal import Essentials
-internal import Protocol
+import Controller
+import Essentials
+import Protocol
 
 extension AdminDoor {
     static let load = [

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Metadata
-internal import Protocol
-internal import Quorum
+import Essentials
+import Metadata
+import Protocol
+import Quorum
 
 extension AdminDoor {
     static let metadata = [

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Metadata
-internal import Protocol
-internal import Quorum
-internal import Raft
+import Essentials
+import Metadata
+import Protocol
+import Quorum
+import Raft
 
 extension AdminDoor {
     static let quorum = [

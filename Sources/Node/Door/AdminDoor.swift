@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// `millrace.v1.Admin` and `millrace.v1.Quorum`, as far as only the active controller can answer.
 ///

@@ -1,11 +1,11 @@
-internal import Essentials
-internal import Logging
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
-internal import Synchronization
+import Essentials
+import Logging
+import Metadata
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
+import Synchronization
 
 /// Client connections to each other broker, for calls that are passed on to a partition's leader or to a group's
 /// coordinator: one for each `Use`.

@@ -1,8 +1,8 @@
-internal import Console
-internal import Essentials
-internal import NIOCore
-internal import RPC
-internal import Records
+import Console
+import Essentials
+import NIOCore
+import RPC
+import Records
 
 /// Serves the console's files to browsers.
 ///

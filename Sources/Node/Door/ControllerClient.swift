@@ -1,10 +1,10 @@
-internal import Controller
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Replication
-internal import SwiftProtobuf
+import Controller
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import Replication
+import SwiftProtobuf
 
 /// Asks the active controller over RPC.
 struct ControllerClient: ControllerPeer {

@@ -1,10 +1,10 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import FoundationEssentials
-internal import Metadata
-internal import Protocol
-internal import Replication
+import Configuration
+import Controller
+import Essentials
+import FoundationEssentials
+import Metadata
+import Protocol
+import Replication
 
 // What brokers and the active controller say to each other, in its wire form and back.
 

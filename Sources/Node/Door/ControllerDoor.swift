@@ -1,8 +1,8 @@
-internal import Controller
-internal import Essentials
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Controller
+import Essentials
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// `millrace.internal.v1.Controller`: what brokers ask of the active controller.
 enum ControllerDoor {

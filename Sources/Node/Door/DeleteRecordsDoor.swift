@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Essentials
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// `millrace.v1.Admin/DeleteRecords`.
 enum DeleteRecordsDoor {

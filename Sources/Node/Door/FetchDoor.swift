@@ -1,9 +1,9 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
-internal import Storage
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import Records
+import Storage
 
 /// `millrace.v1.Broker/Fetch` and `FetchStream`: committed records out.
 struct FetchDoor: Sendable {

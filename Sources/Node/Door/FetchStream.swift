@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import NIOCore
+import Protocol
+import RPC
 
 /// One open `FetchStream`: pushes a partition's committed batches as they arrive, as fast as the
 /// reader's flow-control window allows.

@@ -1,7 +1,7 @@
-internal import Coordination
-internal import Essentials
-internal import FoundationEssentials
-internal import RPC
+import Coordination
+import Essentials
+import FoundationEssentials
+import RPC
 
 extension Principal {
     fileprivate static let forwardingHeaderName = "millrace-forwarded-principal"

@@ -1,9 +1,9 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Protocol
+import RPC
 
 /// `millrace.v1.Admin/DescribeHealth`, for a caller that can reach one broker only, as a browser can.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Protocol
-internal import RPC
+import Essentials
+import Protocol
+import RPC
 
 /// `millrace.v1.Broker/ListOffsets`.
 enum ListOffsetsDoor {

@@ -1,8 +1,8 @@
-internal import Controller
-internal import Essentials
-internal import FoundationEssentials
-internal import Metadata
-internal import Protocol
+import Controller
+import Essentials
+import FoundationEssentials
+import Metadata
+import Protocol
 
 // The load of brokers and partitions, in its wire form and back.
 

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Protocol
-internal import RPC
-internal import Storage
+import Essentials
+import Protocol
+import RPC
+import Storage
 
 /// `DescribeLogDirs`, `AlterReplicaLogDirs`, `UseStrayLog` and `DeleteStrayLogs` of `millrace.v1.Admin`.
 enum LogDirsDoor {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Metadata
-internal import Protocol
-internal import RPC
+import Essentials
+import Metadata
+import Protocol
+import RPC
 
 /// `millrace.v1.Broker/Metadata`.
 enum MetadataDoor {

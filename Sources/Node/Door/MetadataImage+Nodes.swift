@@ -1,7 +1,7 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import Protocol
+import Essentials
+import HashTreeCollections
+import Metadata
+import Protocol
 
 extension MetadataImage {
     /// The brokers as this image has them, by id, for those who ask about the cluster.

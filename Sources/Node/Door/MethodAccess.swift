@@ -1,4 +1,4 @@
-internal import Access
+import Access
 
 /// Who may reach each method and page; what is not listed here is for nodes alone.
 ///

@@ -1,8 +1,8 @@
-internal import Configuration
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import RPC
+import Configuration
+import Essentials
+import Logging
+import NIOCore
+import RPC
 
 /// Asks a port whether anything listens there, and tells whether it is certain that nothing does.
 typealias PortProbe =

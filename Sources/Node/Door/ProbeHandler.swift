@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import Metadata
+import NIOCore
+import Protocol
+import RPC
 
 /// Both ends of `millrace.internal.v1.Replica/Probe`, which shows what process an address leads to.
 enum ProbeHandler {

@@ -1,10 +1,10 @@
-internal import Transactions
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
+import Transactions
+import Essentials
+import Metadata
+import NIOCore
+import Protocol
+import RPC
+import Records
 
 /// `millrace.v1.Broker/Produce`: appends record batches, or readable records, to partitions.
 ///

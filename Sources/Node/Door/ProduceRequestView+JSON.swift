@@ -1,10 +1,10 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import Identity
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
+import Essentials
+import FoundationEssentials
+import Identity
+import NIOCore
+import Protocol
+import RPC
+import Records
 
 extension ProduceRequestView {
     /// Reads either form from protobuf's JSON mapping, but for `json` payloads, whose text is kept as it

@@ -1,9 +1,9 @@
-internal import Transactions
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
+import Transactions
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import Records
 
 /// A `ProduceRequest`, read in place: batches, keys and values are slices of the request.
 ///

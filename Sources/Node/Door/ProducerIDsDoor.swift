@@ -1,5 +1,5 @@
-internal import Protocol
-internal import RPC
+import Protocol
+import RPC
 
 /// `millrace.v1.Broker/InitProducerId`.
 enum ProducerIDsDoor {

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import Records
 
 /// Makes fetch answers in the readable form, off the event loops: there is no telling how much comes out of
 /// compressed batches.

@@ -1,11 +1,11 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
-internal import Synchronization
+import Essentials
+import FoundationEssentials
+import Metadata
+import NIOCore
+import Protocol
+import RPC
+import Records
+import Synchronization
 
 /// Turns records as people write them, in JSON, into record batches and back.
 enum ReadableRecords {

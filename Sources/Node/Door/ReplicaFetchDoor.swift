@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import RPC
+import Essentials
+import Logging
+import NIOCore
+import RPC
 
 /// `millrace.internal.v1.Replica`: both ends of it.
 enum ReplicaFetchDoor {

@@ -1,9 +1,9 @@
-internal import Access
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Access
+import Essentials
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
 
 extension Router {
     /// Has the administrative changes among the methods so far written to the audit log, with their outcomes.

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Essentials
+import Protocol
+import RPC
+import SwiftProtobuf
 
 extension Router {
     /// The methods, in gRPC and JSON, that a broker answers itself, or has another broker answer.

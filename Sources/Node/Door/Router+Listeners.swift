@@ -1,9 +1,9 @@
-internal import Configuration
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import Protocol
-internal import RPC
+import Configuration
+import Essentials
+import HashTreeCollections
+import Metadata
+import Protocol
+import RPC
 
 extension Router {
     /// For a broker with several listeners: what replicas and controllers say of brokers has the addresses for nodes,

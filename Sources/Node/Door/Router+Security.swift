@@ -1,7 +1,7 @@
-internal import Access
-internal import Essentials
-internal import NIOCore
-internal import RPC
+import Access
+import Essentials
+import NIOCore
+import RPC
 
 /// What stands before the handlers that are registered so far.
 extension Router {

@@ -1,9 +1,9 @@
-internal import Essentials
-internal import NIOCore
-internal import Port
-internal import Protocol
-internal import RPC
-internal import Records
+import Essentials
+import NIOCore
+import Port
+import Protocol
+import RPC
+import Records
 
 /// `millrace.v1.Broker/Search`.
 enum SearchDoor {

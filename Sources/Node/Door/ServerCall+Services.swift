@@ -1,8 +1,8 @@
-internal import SwiftProtobuf
-internal import Essentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import SwiftProtobuf
+import Essentials
+import NIOCore
+import Protocol
+import RPC
 
 extension ServerCall {
     /// This call for a service: whoever gives up this one cancels that.

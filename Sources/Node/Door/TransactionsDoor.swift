@@ -1,13 +1,13 @@
-internal import Access
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
-internal import Transactions
+import Access
+import Essentials
+import Groups
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
+import Transactions
 
 /// `millrace.v1.Transactions`, and `millrace.internal.v1.Participants` for other brokers.
 struct TransactionsDoor: Sendable {

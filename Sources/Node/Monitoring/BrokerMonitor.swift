@@ -1,11 +1,11 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Storage
-internal import Telemetry
+import Configuration
+import Controller
+import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Storage
+import Telemetry
 
 /// How a broker does, for monitoring.
 final class BrokerMonitor: Monitor {

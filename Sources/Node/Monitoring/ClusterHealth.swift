@@ -1,6 +1,6 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import Essentials
+import HashTreeCollections
+import Metadata
 
 /// How many partitions of a cluster lack something.
 struct ClusterHealth: Sendable, Equatable {

@@ -1,14 +1,14 @@
-internal import Configuration
-internal import Controller
-internal import CoreMetrics
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import Quorum
-internal import Raft
-internal import Telemetry
+import Configuration
+import Controller
+import CoreMetrics
+import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Protocol
+import Quorum
+import Raft
+import Telemetry
 
 /// How a controller does, for monitoring.
 ///

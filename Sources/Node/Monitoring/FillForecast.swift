@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// When a disk will be full if it goes on filling as it did in the last hour.
 struct FillForecast: Sendable {

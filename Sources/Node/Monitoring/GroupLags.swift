@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Groups
-internal import Metadata
-internal import NIOCore
-internal import Synchronization
+import Essentials
+import Groups
+import Metadata
+import NIOCore
+import Synchronization
 
 /// How far the consumer groups that this broker coordinates are behind.
 ///

@@ -1,9 +1,9 @@
-internal import Configuration
-internal import CoreMetrics
-internal import Essentials
-internal import Logging
-internal import Synchronization
-internal import Telemetry
+import Configuration
+import CoreMetrics
+import Essentials
+import Logging
+import Synchronization
+import Telemetry
 
 /// Counts and logs the requests that a limit on state refuses, and reports recent ones to `millrace cluster health`.
 final class LimitRefusals: Sendable {

@@ -1,6 +1,6 @@
 package import Configuration
 package import Logging
-internal import Synchronization
+import Synchronization
 
 /// How much is logged now: the loggers of a process look here for every message, so that it can be changed while they
 /// are in use.

@@ -1,4 +1,4 @@
-internal import Synchronization
+import Synchronization
 
 /// Which topics, or groups, have metrics of their own: the first ones that are used, up to a limit.
 ///

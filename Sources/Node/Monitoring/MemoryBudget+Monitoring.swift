@@ -1,7 +1,7 @@
-internal import Configuration
-internal import Essentials
-internal import Port
-internal import Telemetry
+import Configuration
+import Essentials
+import Port
+import Telemetry
 
 extension MemoryBudget {
     /// A pool that is exhausted for this long without a break is a health finding.

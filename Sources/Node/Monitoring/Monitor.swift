@@ -1,4 +1,4 @@
-internal import Telemetry
+import Telemetry
 
 /// What monitoring may ask of a node; `MonitoringPages` has it answered over HTTP.
 protocol Monitor: Sendable {

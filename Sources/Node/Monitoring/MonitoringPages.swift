@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import RPC
-internal import Telemetry
+import Essentials
+import NIOCore
+import RPC
+import Telemetry
 
 /// The pages by which a node is watched: `/metrics` for Prometheus, and three that say with their status whether
 /// something is so, as load balancers and Kubernetes ask it.

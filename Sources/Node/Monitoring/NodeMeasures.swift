@@ -1,11 +1,11 @@
-internal import Configuration
-internal import Essentials
-internal import Logging
-internal import Metadata
-internal import Port
-internal import RPC
-internal import Synchronization
-internal import Telemetry
+import Configuration
+import Essentials
+import Logging
+import Metadata
+import Port
+import RPC
+import Synchronization
+import Telemetry
 
 /// What is measured and logged in the same way in brokers and controllers: the process, its connections and calls, and
 /// whatever is counted through swift-metrics.

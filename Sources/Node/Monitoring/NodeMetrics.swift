@@ -1,4 +1,4 @@
-internal import Telemetry
+import Telemetry
 
 /// All metrics of a node except the request metrics, which are in `CallMeters`.
 ///

@@ -1,5 +1,5 @@
-internal import Glibc
-internal import Telemetry
+import Glibc
+import Telemetry
 
 /// What the system knows of this process.
 enum ProcessMeasures {

@@ -1,8 +1,8 @@
-internal import DequeModule
-internal import Essentials
-internal import NIOCore
-internal import Replication
-internal import Storage
+import DequeModule
+import Essentials
+import NIOCore
+import Replication
+import Storage
 
 /// What monitoring wants to know of the replicas of one or more event loops.
 struct ReplicaMeasures: Sendable {

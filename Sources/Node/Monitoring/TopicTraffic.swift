@@ -1,4 +1,4 @@
-internal import Synchronization
+import Synchronization
 
 /// What clients have written and read of a topic on one event loop since the process was started.
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
+import Essentials
 package import Protocol
 package import Quorum
-internal import Raft
+import Raft
 
 extension WireDescribeQuorumResponse {
     package init(_ description: QuorumDescription) {

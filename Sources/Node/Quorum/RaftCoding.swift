@@ -1,10 +1,10 @@
-internal import Configuration
-internal import Essentials
-internal import FoundationEssentials
-internal import NIOCore
-internal import Protocol
-internal import Quorum
-internal import Raft
+import Configuration
+import Essentials
+import FoundationEssentials
+import NIOCore
+import Protocol
+import Quorum
+import Raft
 
 // The state machine's messages and those on the wire: Protocols/millrace/internal/v1/raft.proto.
 

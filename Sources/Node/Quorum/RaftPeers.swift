@@ -1,13 +1,13 @@
 package import Configuration
 package import Essentials
-internal import FoundationEssentials
+import FoundationEssentials
 package import Logging
 package import NIOCore
-internal import Protocol
+import Protocol
 package import Quorum
 package import RPC
-internal import Raft
-internal import SwiftProtobuf
+import Raft
+import SwiftProtobuf
 
 /// Asks the other replicas of the metadata log over gRPC, one connection for each.
 ///

@@ -1,12 +1,12 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import FoundationEssentials
-internal import NIOCore
-internal import Protocol
+import FoundationEssentials
+import NIOCore
+import Protocol
 package import Quorum
 package import RPC
-internal import Raft
-internal import SwiftProtobuf
+import Raft
+import SwiftProtobuf
 
 /// The methods of `millrace.internal.v1.Raft`.
 enum RaftPath {

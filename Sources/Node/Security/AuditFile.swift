@@ -1,9 +1,9 @@
-internal import Configuration
-internal import Essentials
-internal import FoundationEssentials
-internal import Glibc
-internal import Storage
-internal import Synchronization
+import Configuration
+import Essentials
+import FoundationEssentials
+import Glibc
+import Storage
+import Synchronization
 
 /// The audit log of `audit.log.file`: one JSON line for each event, written off the event loops; usable on any thread.
 ///

@@ -1,7 +1,7 @@
-internal import Access
-internal import Essentials
-internal import Logging
-internal import Synchronization
+import Access
+import Essentials
+import Logging
+import Synchronization
 
 /// The part of a node's log that tells who was refused, and who has asked for changes of users, rules and quotas.
 ///

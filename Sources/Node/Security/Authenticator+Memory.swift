@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// What the memory budget needs to know of callers and methods.
 extension Authenticator {

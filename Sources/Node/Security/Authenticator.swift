@@ -1,9 +1,9 @@
-internal import Access
-internal import Configuration
-internal import Essentials
-internal import Identity
-internal import RPC
-internal import Synchronization
+import Access
+import Configuration
+import Essentials
+import Identity
+import RPC
+import Synchronization
 
 /// Finds out who a caller is, by a certificate, a password, a token or the cluster's secret; usable on any thread.
 final class Authenticator: Sendable {

@@ -1,11 +1,11 @@
-internal import Access
-internal import Configuration
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import Logging
-internal import Metadata
-internal import Synchronization
+import Access
+import Configuration
+import Essentials
+import Groups
+import HashTreeCollections
+import Logging
+import Metadata
+import Synchronization
 
 /// Decides, for every service of a node, whether a caller may do something; usable on any thread.
 ///

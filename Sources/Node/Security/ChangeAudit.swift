@@ -1,6 +1,6 @@
-internal import Access
-internal import Configuration
-internal import Essentials
+import Access
+import Configuration
+import Essentials
 
 /// Writes the changes of one administrative request to the audit log, one line for each resource.
 struct ChangeAudit {

@@ -1,6 +1,6 @@
-internal import Access
-internal import Essentials
-internal import Synchronization
+import Access
+import Essentials
+import Synchronization
 
 /// What clients do at this broker through any door, and how long they have to wait for their quotas.
 final class ClientUsage: Sendable {

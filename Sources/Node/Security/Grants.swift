@@ -1,7 +1,7 @@
-internal import Access
-internal import Configuration
-internal import Essentials
-internal import Synchronization
+import Access
+import Configuration
+import Essentials
+import Synchronization
 
 /// Something that the `Authorizer` can grant.
 enum Permission: Hashable, Sendable {

@@ -1,9 +1,9 @@
-internal import Configuration
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import Port
-internal import RPC
+import Configuration
+import Essentials
+import Logging
+import NIOCore
+import Port
+import RPC
 
 /// The open ports of a node, and what keeps their certificates and the keys for tokens up to date.
 struct NodeListeners: Sendable {

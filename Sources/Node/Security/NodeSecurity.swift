@@ -1,7 +1,7 @@
 package import Configuration
-internal import Essentials
+import Essentials
 package import Logging
-internal import Port
+import Port
 package import RPC
 
 /// All that protects a node: who callers are, what they may do and how much of it, and how this node proves itself.

@@ -1,6 +1,6 @@
-internal import Access
-internal import Configuration
-internal import Essentials
+import Access
+import Configuration
+import Essentials
 
 /// Decides whether a web page may have a browser call this node: only one that this node has served may.
 ///

@@ -1,12 +1,12 @@
-internal import Configuration
-internal import Essentials
-internal import FoundationEssentials
-internal import Identity
-internal import NIOCore
-internal import NIOHTTP1
-internal import NIOPosix
-internal import Port
-internal import Synchronization
+import Configuration
+import Essentials
+import FoundationEssentials
+import Identity
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import Port
+import Synchronization
 
 /// Keeps the keys of the issuer of tokens up to date, from a file or from the issuer's address.
 ///

@@ -1,6 +1,6 @@
-internal import Access
-internal import Configuration
-internal import Essentials
+import Access
+import Configuration
+import Essentials
 
 /// Filters responses down to the resources that one caller may describe (X8); nothing is logged.
 struct Visibility: Sendable {

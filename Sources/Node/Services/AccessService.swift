@@ -1,6 +1,6 @@
-internal import Access
-internal import Configuration
-internal import Essentials
+import Access
+import Configuration
+import Essentials
 
 /// Reports what this broker knows of its clients: their permissions, their usage and their denials.
 struct AccessService: Sendable {

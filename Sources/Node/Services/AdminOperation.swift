@@ -1,6 +1,6 @@
-internal import Access
-internal import Configuration
-internal import Essentials
+import Access
+import Configuration
+import Essentials
 
 /// Something that operators do with topics or the cluster, on brokers and controllers.
 enum AdminOperation: Sendable {

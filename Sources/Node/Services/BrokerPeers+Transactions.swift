@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Metadata
-internal import Protocol
-internal import SwiftProtobuf
-internal import Transactions
+import Essentials
+import Metadata
+import Protocol
+import SwiftProtobuf
+import Transactions
 
 extension BrokerPeers: TransactionPeers {
     func enlist(

@@ -1,8 +1,8 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
-internal import Protocol
-internal import SwiftProtobuf
+import Controller
+import Essentials
+import Metadata
+import Protocol
+import SwiftProtobuf
 
 /// Authorizes administrative requests on a broker, and forwards them to the active controller.
 struct ClusterService: Sendable {

@@ -1,9 +1,9 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import RPC
-internal import SwiftProtobuf
+import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+import RPC
+import SwiftProtobuf
 
 /// A method that any broker takes, and that the coordinator of a group or of a transactional id answers.
 struct CoordinatorMethod<

@@ -1,7 +1,7 @@
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
+import Access
+import Essentials
+import Metadata
+import NIOCore
 
 /// Removes records from a partition; the answer is its new log start offset.
 struct DeleteRecordsRequest: PartitionRequest {

@@ -1,8 +1,8 @@
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Storage
+import Access
+import Essentials
+import Metadata
+import NIOCore
+import Storage
 
 /// Asks where the records of a leader epoch end, by which a reader finds out whether what it has read was truncated
 /// (KIP-320).

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 extension Failure {
     /// The code by which clients that know only codes decide what to do.

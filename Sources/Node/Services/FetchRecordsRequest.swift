@@ -1,7 +1,7 @@
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
+import Access
+import Essentials
+import Metadata
+import NIOCore
 
 /// Reads committed batches from a partition, and waits for them if it may (KIP-74).
 struct FetchRecordsRequest: PartitionRequest {

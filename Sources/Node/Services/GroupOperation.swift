@@ -1,7 +1,7 @@
-internal import Access
-internal import Configuration
-internal import Essentials
-internal import Metadata
+import Access
+import Configuration
+import Essentials
+import Metadata
 
 /// Something that clients do with a consumer group or a share group, and the permissions that it needs (X6).
 struct GroupOperation: Sendable {

@@ -1,7 +1,7 @@
-internal import Coordination
-internal import Essentials
-internal import Groups
-internal import NIOCore
+import Coordination
+import Essentials
+import Groups
+import NIOCore
 
 /// What this broker does for clients that find coordinators themselves: it serves the groups that it coordinates, and
 /// passes nothing on.

@@ -1,9 +1,9 @@
-internal import Access
-internal import Configuration
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import Metadata
+import Access
+import Configuration
+import Essentials
+import Groups
+import HashTreeCollections
+import Metadata
 
 /// What this broker does for consumer groups.
 final class GroupService: Sendable {

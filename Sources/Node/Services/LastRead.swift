@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Storage
+import Essentials
+import Storage
 
 /// What a reader says of the records that it has already, before the offset that it asks for.
 struct LastRead: Sendable {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Storage
+import Essentials
+import NIOCore
+import Storage
 
 /// What the logs of this broker take on its disks; moves them between disks, and brings back or deletes what
 /// was set aside.

@@ -1,7 +1,7 @@
-internal import Access
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import Access
+import Essentials
+import HashTreeCollections
+import Metadata
 
 /// Where topics and brokers are.
 struct MetadataService: Sendable {

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import Protocol
-internal import RPC
+import Essentials
+import HashTreeCollections
+import Metadata
+import Protocol
+import RPC
 
 /// Waits for the brokers to know what was changed in the metadata.
 ///

@@ -1,11 +1,11 @@
-internal import Controller
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import Quorum
-internal import RPC
-internal import Storage
+import Controller
+import Essentials
+import Metadata
+import NIOCore
+import Protocol
+import Quorum
+import RPC
+import Storage
 
 /// What this broker knows itself, whether or not a controller leads.
 struct NodeService: Sendable {

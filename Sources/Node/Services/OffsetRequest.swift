@@ -1,7 +1,7 @@
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
+import Access
+import Essentials
+import Metadata
+import NIOCore
 
 /// Asks which offset a position in a partition stands for.
 struct OffsetRequest: PartitionRequest {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Synchronization
+import Essentials
+import Synchronization
 
 /// Streams that last for as long as both sides want, so that a broker that stops has to end them.
 final class OpenStreams: Sendable {

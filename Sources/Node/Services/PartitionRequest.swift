@@ -1,7 +1,7 @@
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
+import Access
+import Essentials
+import Metadata
+import NIOCore
 
 /// Something that a partition's leader is asked for.
 ///

@@ -1,11 +1,11 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import Records
-internal import Storage
-internal import Transactions
+import Essentials
+import FoundationEssentials
+import NIOCore
+import Protocol
+import RPC
+import Records
+import Storage
+import Transactions
 
 // Encodes the requests that `BrokerPeers` forwards to a partition's leader, and decodes the leader's responses.
 

@@ -1,9 +1,9 @@
-internal import Configuration
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Storage
+import Configuration
+import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Storage
 
 extension PartitionService {
     /// Where this broker is, for leaders that are to name a replica near to it.

@@ -1,8 +1,8 @@
-internal import Access
-internal import Configuration
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import Access
+import Configuration
+import Essentials
+import HashTreeCollections
+import Metadata
 
 /// What this broker does for clients with partitions: the rule "here, or at the leader, or say who leads".
 final class PartitionService: Sendable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// Tells a reader once that there may be more to read in a partition, or that its replica has another role.
 ///

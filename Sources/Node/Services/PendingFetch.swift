@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// One fetch that waits until enough committed bytes are there, or its time is up (KIP-74).
 ///

@@ -1,9 +1,9 @@
-internal import Transactions
-internal import Records
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
+import Transactions
+import Records
+import Access
+import Essentials
+import Metadata
+import NIOCore
 
 /// Appends record batches to a partition.
 struct ProduceRequest: PartitionRequest {

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// Ids for producers that number their batches, from the blocks that the active controller gives to this
 /// broker.

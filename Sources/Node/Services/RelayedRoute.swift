@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// Whom a broker asks for a partition's records, on behalf of a client that leaves that to it.
 ///

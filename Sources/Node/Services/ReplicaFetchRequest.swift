@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Replication
+import Essentials
+import NIOCore
+import Replication
 
 /// What a follower tells a leader broker about one partition.
 struct FollowerWord: Sendable {

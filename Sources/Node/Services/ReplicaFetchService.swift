@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Replication
-internal import Synchronization
+import Essentials
+import NIOCore
+import Replication
+import Synchronization
 
 /// Followers fetch from the partitions that this broker leads.
 final class ReplicaFetchService: Sendable {

@@ -1,6 +1,6 @@
-internal import Configuration
-internal import Essentials
-internal import Glibc
+import Configuration
+import Essentials
+import Glibc
 
 /// Which replica a leader sends a reader to (KIP-392).
 ///

@@ -1,9 +1,9 @@
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Port
-internal import Records
+import Access
+import Essentials
+import Metadata
+import NIOCore
+import Port
+import Records
 
 /// Looks through a part of a partition for records that match, and says where to go on.
 struct SearchRequest: PartitionRequest {

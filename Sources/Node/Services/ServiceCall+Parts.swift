@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 extension ServiceCall {
     /// The default number of parts that `performParts` starts at once.

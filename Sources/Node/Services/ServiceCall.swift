@@ -1,5 +1,5 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 
 /// One call to a service of this broker: who asks, until when, and where the one answer goes.
 ///

@@ -1,11 +1,11 @@
-internal import Access
-internal import Coordination
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import Protocol
-internal import Queues
-internal import SwiftProtobuf
+import Access
+import Coordination
+import Essentials
+import HashTreeCollections
+import Metadata
+import Protocol
+import Queues
+import SwiftProtobuf
 
 extension Verdict {
     init(_ wire: WireRecordVerdict) throws(Failure) {

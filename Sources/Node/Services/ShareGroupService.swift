@@ -1,12 +1,12 @@
-internal import Access
-internal import Coordination
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import Queues
-internal import SwiftProtobuf
+import Access
+import Coordination
+import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Protocol
+import Queues
+import SwiftProtobuf
 
 /// The operations on share groups, for both protocols: each is authorized, validated and served at the group's coordinator.
 ///

@@ -1,9 +1,9 @@
-internal import Access
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Storage
-internal import Transactions
+import Access
+import Essentials
+import Metadata
+import NIOCore
+import Storage
+import Transactions
 
 /// Ends a transaction in a partition; only brokers ask for it.
 struct MarkerRequest: PartitionRequest {

@@ -1,10 +1,10 @@
-internal import Access
-internal import Coordination
-internal import Essentials
-internal import Groups
-internal import Metadata
-internal import NIOCore
-internal import Transactions
+import Access
+import Coordination
+import Essentials
+import Groups
+import Metadata
+import NIOCore
+import Transactions
 
 /// Something that clients do with a transactional id.
 enum TransactionOperation: Sendable {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Protocol
+import Essentials
+import Protocol
 
 /// Small values that several requests have in common, to and from their wire form.
 

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Raft
-internal import Storage
-internal import Synchronization
+import Essentials
+import NIOCore
+import Raft
+import Storage
+import Synchronization
 
 /// The checkpoint of the metadata log end that a controller last acknowledged as durable (R11).
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Records
-internal import Storage
+import Essentials
+import NIOCore
+import Records
+import Storage
 
 /// Reads the record batches of a file sequentially, one in memory at a time, and verifies their checksums.
 struct BatchFile: Sendable {

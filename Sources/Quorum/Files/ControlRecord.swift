@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Raft
-internal import Records
+import Essentials
+import NIOCore
+import Raft
+import Records
 
 /// A Raft control record in the metadata log or a snapshot.
 ///

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Raft
+import Essentials
+import Raft
 package import Storage
 
 /// Offline operations on a controller's election state.

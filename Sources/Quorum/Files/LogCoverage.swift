@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Raft
+import Essentials
+import Raft
 
 /// Whether the metadata log and its snapshots together cover all records at startup (R21).
 enum LogCoverage: Hashable {

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Raft
-internal import Records
-internal import Storage
+import Essentials
+import NIOCore
+import Raft
+import Records
+import Storage
 
 /// The metadata log on disk: a partition log in `__cluster_metadata-0`, with snapshots for its removed prefix.
 ///

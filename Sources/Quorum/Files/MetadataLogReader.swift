@@ -1,7 +1,7 @@
 package import Essentials
-internal import NIOCore
+import NIOCore
 package import Raft
-internal import Records
+import Records
 package import Storage
 
 /// A record of the metadata log or a snapshot, for inspection.

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Raft
-internal import Records
-internal import Storage
+import Essentials
+import Raft
+import Records
+import Storage
 
 /// The end of the metadata that an observer knows to be committed, and a fingerprint of the last batch.
 ///

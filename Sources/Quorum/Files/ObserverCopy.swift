@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 package import Storage
 
 /// Offline operations on a broker's copy of the metadata log and its commit checkpoint.

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import NIOCore
-internal import Raft
-internal import Records
-internal import Storage
+import Essentials
+import NIOCore
+import Raft
+import Records
+import Storage
 
 /// Builds and parses the record batches of the metadata log.
 enum QuorumBatches {

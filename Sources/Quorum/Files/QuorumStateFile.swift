@@ -1,8 +1,8 @@
-internal import Essentials
-internal import FoundationEssentials
-internal import Raft
-internal import Records
-internal import Storage
+import Essentials
+import FoundationEssentials
+import Raft
+import Records
+import Storage
 
 /// The `quorum-state` file: a replica's epoch and vote as JSON, replaced atomically.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
+import Essentials
 package import Raft
-internal import Storage
+import Storage
 
 /// The names of snapshots in the folder of the metadata log: `<end offset>-<epoch>.checkpoint`.
 package enum SnapshotFile {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 package import Raft
-internal import Records
+import Records
 package import Storage
 
 /// Reads a snapshot from its header to its footer, one batch in memory at a time.

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
+import Essentials
+import NIOCore
 package import Raft
-internal import Records
+import Records
 package import Storage
 
 /// Writes a metadata snapshot as record batches in Kafka's layout (KIP-630).

@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// An observer's latest known commit, and the state of its checkpoint on disk.
 struct CommitNote {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Raft
+import Essentials
+import Raft
 
 /// Protects the records known to be committed from truncation (R10).
 ///

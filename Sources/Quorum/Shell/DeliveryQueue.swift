@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Raft
+import Essentials
+import Raft
 
 /// A notification for the listener.
 enum Delivery: Hashable {

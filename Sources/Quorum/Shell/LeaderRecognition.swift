@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Raft
+import Essentials
+import Raft
 
 /// Tracks which leader an observer has verified, and how long it has been rejecting leaders.
 ///

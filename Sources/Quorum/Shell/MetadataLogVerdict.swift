@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Storage
+import Essentials
+import Storage
 
 /// How a metadata replica reacts to a storage error.
 enum MetadataLogVerdict: Hashable {

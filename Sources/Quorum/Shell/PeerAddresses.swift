@@ -1,6 +1,6 @@
-internal import Configuration
-internal import Essentials
-internal import Raft
+import Configuration
+import Essentials
+import Raft
 
 /// The addresses of the other replicas.
 ///

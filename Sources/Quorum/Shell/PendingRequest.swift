@@ -1,4 +1,4 @@
-internal import Essentials
+import Essentials
 
 /// An inbound request that waits for the state machine's response.
 struct PendingRequest: Sendable {

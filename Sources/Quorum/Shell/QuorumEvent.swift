@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Raft
-internal import Storage
+import Essentials
+import NIOCore
+import Raft
+import Storage
 
 /// An input to a quorum node; every event passes through `QuorumNode.admit`, in order.
 enum QuorumEvent: Sendable {

@@ -1,6 +1,6 @@
 package import Essentials
 package import NIOCore
-internal import Raft
+import Raft
 
 /// Leader operations for the local process: proposals, linearizable reads and leadership transfer.
 extension QuorumNode {

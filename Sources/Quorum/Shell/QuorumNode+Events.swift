@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import Raft
+import Essentials
+import Logging
+import NIOCore
+import Raft
 
 /// Event dispatch.
 extension QuorumNode {

@@ -1,9 +1,9 @@
 package import Essentials
-internal import Logging
-internal import NIOCore
-internal import Raft
-internal import Records
-internal import Storage
+import Logging
+import NIOCore
+import Raft
+import Records
+import Storage
 
 /// Status reporting and log inspection.
 extension QuorumNode {

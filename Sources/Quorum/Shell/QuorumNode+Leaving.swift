@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import Raft
-internal import Storage
+import Essentials
+import Logging
+import NIOCore
+import Raft
+import Storage
 
 /// Leaving the quorum, temporarily or permanently, and rejoining it.
 extension QuorumNode {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Logging
-internal import Raft
-internal import Storage
+import Essentials
+import Logging
+import Raft
+import Storage
 
 /// Building a replica from the state on disk.
 extension QuorumNode {

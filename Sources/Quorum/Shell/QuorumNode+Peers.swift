@@ -1,9 +1,9 @@
 package import Configuration
 package import Essentials
-internal import Logging
-internal import NIOCore
-internal import Raft
-internal import Records
+import Logging
+import NIOCore
+import Raft
+import Records
 
 /// Outbound requests and their responses.
 extension QuorumNode {

@@ -1,8 +1,8 @@
 package import Essentials
-internal import Logging
-internal import NIOCore
-internal import Raft
-internal import Records
+import Logging
+import NIOCore
+import Raft
+import Records
 
 /// An observer's verification of leaders; see `LeaderVerification`.
 extension QuorumNode {

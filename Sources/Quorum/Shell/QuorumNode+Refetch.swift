@@ -1,9 +1,9 @@
-internal import Configuration
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import Raft
-internal import Storage
+import Configuration
+import Essentials
+import Logging
+import NIOCore
+import Raft
+import Storage
 
 /// The state of a controller with a corrupt log or snapshot, while it waits for a leader to refetch from.
 struct CorruptLog {

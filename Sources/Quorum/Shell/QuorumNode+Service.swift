@@ -1,8 +1,8 @@
 package import Essentials
-internal import Logging
-internal import NIOCore
-internal import Raft
-internal import Storage
+import Logging
+import NIOCore
+import Raft
+import Storage
 
 /// Inbound requests, which only controllers receive.
 extension QuorumNode {

@@ -1,6 +1,6 @@
-internal import Configuration
+import Configuration
 package import Essentials
-internal import Logging
+import Logging
 package import NIOCore
 package import Raft
 

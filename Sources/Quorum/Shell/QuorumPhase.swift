@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Raft
+import Essentials
+import NIOCore
+import Raft
 
 /// The lifecycle phase of a quorum node, with that phase's state.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Raft
-internal import Storage
+import Essentials
+import Raft
+import Storage
 
 /// The snapshot state of one participation.
 struct SnapshotState {

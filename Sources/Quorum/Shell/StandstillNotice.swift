@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Raft
+import Essentials
+import Raft
 
 /// Diagnoses why no leader can be elected, and rate-limits the log message.
 struct StandstillNotice {

@@ -1,5 +1,5 @@
-internal import Essentials
-internal import Raft
+import Essentials
+import Raft
 
 extension VoterChangeError {
     /// How long a rejected change is retried.

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Raft
+import Essentials
+import NIOCore
+import Raft
 
 /// The local callers that wait for a leader operation.
 struct WaitingCallers {

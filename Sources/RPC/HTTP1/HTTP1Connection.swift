@@ -1,9 +1,9 @@
-internal import Essentials
-internal import Glibc
-internal import HTTP2
-internal import NIOCore
-internal import NIOHTTP1
-internal import Port
+import Essentials
+import Glibc
+import HTTP2
+import NIOCore
+import NIOHTTP1
+import Port
 
 /// An HTTP/1.1 connection (RFC 9112), which serves its requests in order.
 ///

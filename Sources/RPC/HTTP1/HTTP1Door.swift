@@ -1,7 +1,7 @@
-internal import Essentials
-internal import HTTP2
+import Essentials
+import HTTP2
 package import NIOCore
-internal import NIOHTTP1
+import NIOHTTP1
 package import Port
 
 /// Serves the methods and pages of an `RPCHandler` over HTTP/1.1, for browsers, Prometheus and `curl`.

@@ -1,7 +1,7 @@
-internal import HTTP2
-internal import NIOCore
-internal import NIOHTTP1
-internal import Port
+import HTTP2
+import NIOCore
+import NIOHTTP1
+import Port
 
 /// One HTTP/1.1 request and its response.
 ///

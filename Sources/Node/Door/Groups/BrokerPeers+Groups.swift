@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import Metadata
+import NIOCore
+import Protocol
+import RPC
 
 /// What is passed on to the coordinators of groups.
 extension BrokerPeers {

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Groups
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import Groups
+import NIOCore
+import Protocol
+import RPC
 
 extension GroupsDoor {
     /// Makes the client a member for as long as its stream is open.

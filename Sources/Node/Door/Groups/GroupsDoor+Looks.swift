@@ -1,11 +1,11 @@
-internal import Access
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Access
+import Essentials
+import Groups
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Protocol
+import RPC
 
 /// What people want to know of groups, and the end of groups that nobody needs.
 extension GroupsDoor {

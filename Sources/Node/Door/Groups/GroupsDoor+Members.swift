@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Groups
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Essentials
+import Groups
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// What members say beside their streams.
 extension GroupsDoor {

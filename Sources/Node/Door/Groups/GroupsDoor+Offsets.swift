@@ -1,10 +1,10 @@
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import Groups
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Protocol
+import RPC
 
 /// How far groups have read.
 extension GroupsDoor {

@@ -1,12 +1,12 @@
-internal import Access
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import Access
+import Essentials
+import Groups
+import HashTreeCollections
+import Metadata
+import NIOCore
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// `millrace.v1.Groups`: members of consumer groups, and how far groups have read.
 ///

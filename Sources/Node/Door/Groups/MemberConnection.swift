@@ -1,9 +1,9 @@
-internal import Essentials
-internal import Groups
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import RPC
+import Essentials
+import Groups
+import Metadata
+import NIOCore
+import Protocol
+import RPC
 
 /// The stream of one member of a group to its client: brings what the coordinator says, be that here or on another
 /// broker, and tells the coordinator how the stream has ended.

@@ -1,10 +1,10 @@
-internal import DequeModule
-internal import Essentials
-internal import NIOCore
-internal import Port
-internal import Protocol
-internal import RPC
-internal import Records
+import DequeModule
+import Essentials
+import NIOCore
+import Port
+import Protocol
+import RPC
+import Records
 
 /// Reads the partitions that a member has, wherever they are, and sends their records by its stream, as fast as the
 /// client takes them.

@@ -1,9 +1,9 @@
-internal import Controller
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import Metadata
-internal import Protocol
+import Controller
+import Essentials
+import Groups
+import HashTreeCollections
+import Metadata
+import Protocol
 
 /// Between partitions as clients write them, by name or id, and as coordinators know them, by id.
 struct TopicNames {

@@ -1,4 +1,4 @@
-internal import KafkaWire
+import KafkaWire
 
 /// The Kafka APIs that a broker serves, with their versions and handlers.
 ///

@@ -1,8 +1,8 @@
-internal import Access
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
-internal import Synchronization
+import Access
+import Essentials
+import KafkaWire
+import NIOCore
+import Synchronization
 
 /// An API of Kafka's protocol that makes administrative changes, which `KafkaRoutes` writes to the audit log.
 protocol AuditedAPI: KafkaAPI {

@@ -1,12 +1,12 @@
-internal import Access
-internal import DequeModule
-internal import Essentials
-internal import KafkaWire
-internal import Logging
-internal import NIOCore
-internal import Port
-internal import RPC
-internal import Telemetry
+import Access
+import DequeModule
+import Essentials
+import KafkaWire
+import Logging
+import NIOCore
+import Port
+import RPC
+import Telemetry
 
 /// One connection of a client that speaks Kafka's protocol.
 ///

@@ -1,9 +1,9 @@
-internal import Coordination
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
+import Coordination
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
 
 /// `FindCoordinator`: names the broker that a group's members, or a producer with transactions, talk to.
 struct KafkaCoordinators: Sendable {

@@ -1,9 +1,9 @@
-internal import Essentials
-internal import Logging
-internal import NIOCore
-internal import Port
-internal import RPC
-internal import Telemetry
+import Essentials
+import Logging
+import NIOCore
+import Port
+import RPC
+import Telemetry
 
 /// Serves clients that speak Kafka's own protocol, unchanged.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import Metadata
+import Essentials
+import HashTreeCollections
+import Metadata
 
 /// Who leads now, for clients that went to an old leader, so that they need not ask for it (KIP-951).
 struct KafkaLeaderHints {

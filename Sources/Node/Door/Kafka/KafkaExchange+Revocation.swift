@@ -1,6 +1,6 @@
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
+import Essentials
+import KafkaWire
+import NIOCore
 
 /// Ends requests whose credential or permissions were revoked (X7).
 ///

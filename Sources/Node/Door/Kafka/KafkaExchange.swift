@@ -1,11 +1,11 @@
-internal import Access
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
-internal import Port
-internal import RPC
-internal import Synchronization
-internal import Telemetry
+import Access
+import Essentials
+import KafkaWire
+import NIOCore
+import Port
+import RPC
+import Synchronization
+import Telemetry
 
 /// One request on a connection, until its answer has its turn.
 ///

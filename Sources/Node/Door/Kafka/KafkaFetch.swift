@@ -1,9 +1,9 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
-internal import Port
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import Port
 
 /// One `Fetch`: reads from the partitions that this broker leads, or follows, and waits until there is enough in them.
 ///

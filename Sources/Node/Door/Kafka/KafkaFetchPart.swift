@@ -1,7 +1,7 @@
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
-internal import Storage
+import Essentials
+import KafkaWire
+import NIOCore
+import Storage
 
 /// One partition that a connection reads, and what its client knows of it.
 ///

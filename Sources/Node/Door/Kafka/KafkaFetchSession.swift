@@ -1,7 +1,7 @@
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
-internal import Port
+import Essentials
+import KafkaWire
+import NIOCore
+import Port
 
 /// The partitions that one connection reads.
 ///

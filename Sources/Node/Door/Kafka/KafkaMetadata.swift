@@ -1,9 +1,9 @@
-internal import Access
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
+import Access
+import Controller
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
 
 /// `Metadata`: tells where topics and brokers are, and makes topics that are asked for if it may.
 struct KafkaMetadata: Sendable {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
+import Essentials
+import KafkaWire
+import NIOCore
 
 /// `ListOffsets` and `OffsetForLeaderEpoch`: finds offsets in partitions that this broker leads.
 struct KafkaOffsets: Sendable {

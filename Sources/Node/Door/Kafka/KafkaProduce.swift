@@ -1,8 +1,8 @@
-internal import Access
-internal import Essentials
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
+import Access
+import Essentials
+import KafkaWire
+import Metadata
+import NIOCore
 
 /// `Produce`: appends record batches to the partitions that this broker leads.
 struct KafkaProduce: Sendable {

@@ -1,9 +1,9 @@
-internal import Configuration
-internal import Essentials
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
-internal import RPC
+import Configuration
+import Essentials
+import KafkaWire
+import Metadata
+import NIOCore
+import RPC
 
 /// Dispatches Kafka requests: the APIs of `KafkaAPITable`, bound to the handlers of one broker.
 struct KafkaRoutes: Sendable {

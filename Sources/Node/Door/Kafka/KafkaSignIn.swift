@@ -1,9 +1,9 @@
-internal import Access
-internal import Configuration
-internal import Essentials
-internal import Identity
-internal import KafkaWire
-internal import NIOCore
+import Access
+import Configuration
+import Essentials
+import Identity
+import KafkaWire
+import NIOCore
 
 /// Who the client of one connection is, and its way there through SASL (KIP-43, KIP-152, KIP-255, KIP-368).
 ///

@@ -1,10 +1,10 @@
-internal import Configuration
-internal import Controller
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import Protocol
+import Configuration
+import Controller
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import Protocol
 
 /// `CreateTopics`, and topics that are made because somebody asks for them.
 struct KafkaTopics: Sendable {

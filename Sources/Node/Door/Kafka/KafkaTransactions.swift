@@ -1,13 +1,13 @@
-internal import Access
-internal import Coordination
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
-internal import RPC
-internal import Transactions
+import Access
+import Coordination
+import Essentials
+import Groups
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import RPC
+import Transactions
 
 /// Producer ids, and transactions in both of Kafka's forms.
 ///

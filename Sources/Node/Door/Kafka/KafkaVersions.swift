@@ -1,7 +1,7 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
 
 /// Handles `ApiVersions`, the first request that clients send.
 struct KafkaVersions: Sendable {

@@ -1,6 +1,6 @@
-internal import NIOCore
-internal import NIOPosix
-internal import Synchronization
+import NIOCore
+import NIOPosix
+import Synchronization
 
 /// The event loop on which requests with thousands of elements are handled, so that they delay only each other (X4).
 ///

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Foundation
-internal import NIOCore
-internal import Records
+import Essentials
+import Foundation
+import NIOCore
+import Records
 
 /// Prints single-core throughput for checksumming, building, validating and reading record batches.
 ///

@@ -1,6 +1,6 @@
-internal import Foundation
-internal import Glibc
-internal import Storage
+import Foundation
+import Glibc
+import Storage
 
 /// Compares appends to one log with fio writing a file in the same pattern.
 struct AppendRates {

@@ -1,5 +1,5 @@
-internal import Foundation
-internal import Glibc
+import Foundation
+import Glibc
 
 /// A blocking queue between threads.
 final class Arrivals<Element: Sendable>: @unchecked Sendable {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import NIOCore
-internal import Records
-internal import Storage
+import Essentials
+import NIOCore
+import Records
+import Storage
 
 /// A batch for repeated appends.
 struct Content {

@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Foundation
-internal import Glibc
-internal import Storage
+import Essentials
+import Foundation
+import Glibc
+import Storage
 
 /// Measures the rate and latency of durable single-record appends, with one in flight per log.
 struct GroupCommit {

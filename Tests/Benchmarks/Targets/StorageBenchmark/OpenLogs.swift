@@ -1,7 +1,7 @@
-internal import Essentials
-internal import Foundation
-internal import Glibc
-internal import Storage
+import Essentials
+import Foundation
+import Glibc
+import Storage
 
 /// Measures the time and memory to open many logs sequentially after a clean shutdown.
 struct OpenLogs {

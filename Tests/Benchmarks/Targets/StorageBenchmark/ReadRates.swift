@@ -1,8 +1,8 @@
-internal import Essentials
-internal import Foundation
-internal import Glibc
-internal import NIOCore
-internal import Storage
+import Essentials
+import Foundation
+import Glibc
+import NIOCore
+import Storage
 
 /// Compares sequential 1 MB reads of a log with plain loops over the same file.
 struct ReadRates {

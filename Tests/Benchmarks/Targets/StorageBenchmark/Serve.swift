@@ -1,9 +1,9 @@
-internal import Essentials
-internal import Foundation
-internal import Glibc
-internal import NIOCore
-internal import Records
-internal import Storage
+import Essentials
+import Foundation
+import Glibc
+import NIOCore
+import Records
+import Storage
 
 /// Compares ways to send a cached segment over loopback TCP in HTTP/2 DATA frames, including `Log.readCached`.
 ///

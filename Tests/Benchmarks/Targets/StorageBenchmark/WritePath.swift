@@ -1,5 +1,5 @@
-internal import Foundation
-internal import Glibc
+import Foundation
+import Glibc
 
 /// Compares ways to append to files with raw system calls, to guide the design of `Storage`.
 ///

@@ -1,7 +1,7 @@
-internal import CLibFuzzer
-internal import Essentials
-internal import NIOCore
-internal import Records
+import CLibFuzzer
+import Essentials
+import NIOCore
+import Records
 @testable internal import Storage
 
 @main

@@ -1,6 +1,6 @@
-internal import Coordination
-internal import CLibFuzzer
-internal import Essentials
+import Coordination
+import CLibFuzzer
+import Essentials
 @testable internal import Groups
 
 @main

@@ -1,7 +1,7 @@
-internal import CLibFuzzer
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
+import CLibFuzzer
+import Essentials
+import KafkaWire
+import NIOCore
 
 @main
 enum FuzzKafkaWire {

@@ -1,9 +1,9 @@
-internal import CLibFuzzer
-internal import Essentials
-internal import NIOCore
-internal import Records
-internal import Storage
-internal import TestSupport
+import CLibFuzzer
+import Essentials
+import NIOCore
+import Records
+import Storage
+import TestSupport
 
 @main
 enum FuzzLog {

@@ -1,6 +1,6 @@
-internal import CLibFuzzer
-internal import Essentials
-internal import NIOCore
+import CLibFuzzer
+import Essentials
+import NIOCore
 @testable internal import Records
 
 @main

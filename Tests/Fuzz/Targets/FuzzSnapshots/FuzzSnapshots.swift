@@ -1,11 +1,11 @@
-internal import CLibFuzzer
-internal import Essentials
-internal import NIOCore
+import CLibFuzzer
+import Essentials
+import NIOCore
 @testable internal import Quorum
-internal import Raft
-internal import Records
-internal import TestSupport
-internal import Storage
+import Raft
+import Records
+import TestSupport
+import Storage
 
 @main
 enum FuzzSnapshots {

@@ -1,5 +1,5 @@
-internal import CLibFuzzer
-internal import Essentials
+import CLibFuzzer
+import Essentials
 @testable internal import Identity
 
 @main

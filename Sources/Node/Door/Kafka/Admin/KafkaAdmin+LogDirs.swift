@@ -1,6 +1,6 @@
-internal import Essentials
-internal import KafkaWire
-internal import Storage
+import Essentials
+import KafkaWire
+import Storage
 
 /// `DescribeLogDirs` and `AlterReplicaLogDirs`, which each broker answers for its own disks.
 extension KafkaAdmin {

@@ -1,9 +1,9 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import Protocol
-internal import RPC
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import Protocol
+import RPC
 
 /// `ElectLeaders`, `AlterPartitionReassignments` and `ListPartitionReassignments`.
 extension KafkaAdmin {

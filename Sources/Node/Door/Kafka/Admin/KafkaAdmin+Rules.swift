@@ -1,8 +1,8 @@
-internal import Access
-internal import Essentials
-internal import KafkaWire
-internal import Metadata
-internal import Protocol
+import Access
+import Essentials
+import KafkaWire
+import Metadata
+import Protocol
 
 /// `DescribeAcls`, `CreateAcls` and `DeleteAcls` (KIP-140).
 extension KafkaAdmin {

@@ -1,8 +1,8 @@
-internal import Essentials
-internal import KafkaWire
-internal import NIOCore
-internal import Protocol
-internal import SwiftProtobuf
+import Essentials
+import KafkaWire
+import NIOCore
+import Protocol
+import SwiftProtobuf
 
 /// The settings of share groups, by the names of Kafka's configs of groups.
 extension KafkaAdmin {

@@ -1,9 +1,9 @@
-internal import Access
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import Protocol
+import Access
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import Protocol
 
 /// `DeleteTopics`, `CreatePartitions`, `DeleteRecords` and `DescribeTopicPartitions`.
 extension KafkaAdmin {

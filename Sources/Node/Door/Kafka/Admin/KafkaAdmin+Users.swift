@@ -1,9 +1,9 @@
-internal import Access
-internal import Essentials
-internal import Identity
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
+import Access
+import Essentials
+import Identity
+import KafkaWire
+import Metadata
+import NIOCore
 
 /// `DescribeUserScramCredentials` and `AlterUserScramCredentials` (KIP-554).
 extension KafkaAdmin {

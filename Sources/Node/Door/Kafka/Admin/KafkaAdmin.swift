@@ -1,11 +1,11 @@
-internal import NIOCore
-internal import Configuration
-internal import Essentials
-internal import KafkaWire
-internal import Metadata
-internal import Protocol
-internal import RPC
-internal import SwiftProtobuf
+import NIOCore
+import Configuration
+import Essentials
+import KafkaWire
+import Metadata
+import Protocol
+import RPC
+import SwiftProtobuf
 
 /// What operators and their tools ask of the cluster.
 ///

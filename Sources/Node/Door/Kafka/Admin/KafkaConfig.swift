@@ -1,5 +1,5 @@
-internal import Configuration
-internal import KafkaWire
+import Configuration
+import KafkaWire
 
 /// A config as tools of Kafka show it.
 struct KafkaConfig {

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import Port
-internal import Synchronization
+import Essentials
+import Port
+import Synchronization
 
 /// Bounds the state that one request copies out of group coordinators, until its response is built (X1).
 ///

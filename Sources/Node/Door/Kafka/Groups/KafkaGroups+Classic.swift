@@ -1,8 +1,8 @@
-internal import Access
-internal import Essentials
-internal import Groups
-internal import KafkaWire
-internal import NIOCore
+import Access
+import Essentials
+import Groups
+import KafkaWire
+import NIOCore
 
 /// Members that share out the partitions themselves: `JoinGroup`, `SyncGroup`, `Heartbeat` and `LeaveGroup`.
 ///

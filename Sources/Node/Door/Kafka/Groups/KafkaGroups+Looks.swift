@@ -1,10 +1,10 @@
-internal import Access
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
+import Access
+import Essentials
+import Groups
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
 
 /// What people want to know of groups, and the end of groups that nobody needs.
 extension KafkaGroups {

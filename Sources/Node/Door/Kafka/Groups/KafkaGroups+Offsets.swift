@@ -1,10 +1,10 @@
-internal import Transactions
-internal import Access
-internal import Essentials
-internal import Groups
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
+import Transactions
+import Access
+import Essentials
+import Groups
+import HashTreeCollections
+import KafkaWire
+import Metadata
 
 /// How far groups have read: `OffsetCommit`, `TxnOffsetCommit`, `OffsetFetch` and `OffsetDelete`.
 extension KafkaGroups {

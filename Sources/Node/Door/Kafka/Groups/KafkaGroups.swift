@@ -1,9 +1,9 @@
-internal import Coordination
-internal import Essentials
-internal import Groups
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
+import Coordination
+import Essentials
+import Groups
+import KafkaWire
+import Metadata
+import NIOCore
 
 /// Consumer groups: members, and how far groups have read.
 ///

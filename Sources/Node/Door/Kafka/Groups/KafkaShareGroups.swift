@@ -1,13 +1,13 @@
-internal import Access
-internal import Coordination
-internal import Essentials
-internal import FoundationEssentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import SwiftProtobuf
+import Access
+import Coordination
+import Essentials
+import FoundationEssentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import Protocol
+import SwiftProtobuf
 
 /// Share groups (KIP-932): `ShareGroupHeartbeat`, `ShareFetch` and `ShareAcknowledge`.
 ///

@@ -1,6 +1,6 @@
-internal import Essentials
-internal import NIOCore
-internal import Synchronization
+import Essentials
+import NIOCore
+import Synchronization
 
 /// What this broker remembers of the workers of share groups that speak Kafka's protocol, whose requests say only what has
 /// changed.

@@ -1,10 +1,10 @@
-internal import Essentials
-internal import HashTreeCollections
-internal import KafkaWire
-internal import Metadata
-internal import NIOCore
-internal import Protocol
-internal import Records
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import Protocol
+import Records
 
 /// The answer to a `ShareFetch`, while it is put together.
 struct ShareAnswer: Sendable {
