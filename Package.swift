@@ -28,6 +28,17 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
+func module(
+    _ name: String, _ imports: [Target.Dependency], path: String? = nil, exclude: [String] = []
+) -> Target {
+    .target(
+        name: name, dependencies: imports, path: path, exclude: exclude, swiftSettings: settings)
+}
+
+func tests(_ name: String, _ imports: [Target.Dependency], exclude: [String] = []) -> Target {
+    .testTarget(name: name, dependencies: imports, exclude: exclude, swiftSettings: settings)
+}
+
 let package = Package(
     name: "millrace",
     products: [
@@ -54,219 +65,230 @@ let package = Package(
         .target(name: "CCRC32C"),
         // The console's files, which the C compiler takes in as they are.
         .target(name: "Console", exclude: ["Files", "README.md", "console.png"]),
-        .target(name: "Essentials", swiftSettings: settings),
-        .target(
-            name: "Records",
-            dependencies: [
-                "Essentials", "CCRC32C", "CZlib", "CZstd", "CLZ4", "CSnappy", nioCore,
-            ], swiftSettings: settings),
-        .target(
-            name: "Storage", dependencies: ["Configuration", "Essentials", "Records", nioCore],
-            exclude: ["README.md"], swiftSettings: settings),
-        .target(
-            name: "Port", dependencies: ["Essentials", nioCore, nioPosix, nioTLS, nioSSL, logging],
-            swiftSettings: settings),
-        .target(
-            name: "Telemetry", dependencies: ["Essentials", metrics], swiftSettings: settings),
-        .target(
-            name: "HTTP2", dependencies: ["CNghttp2", "Essentials", nioCore],
-            swiftSettings: settings),
-        .target(
-            name: "RPC",
-            dependencies: [
-                "Essentials", "Port", "HTTP2", "Telemetry", nioCore, nioPosix, nioHTTP1, protobuf,
+
+        // Foundations, formats and storage.
+        module("Essentials", []),
+        module("Configuration", ["Essentials"]),
+        module("Telemetry", ["Essentials", metrics]),
+        module("Records", ["CCRC32C", "CLZ4", "CSnappy", "CZlib", "CZstd", "Essentials", nioCore]),
+        module(
+            "Storage", ["Configuration", "Essentials", "Records", nioCore], exclude: ["README.md"]),
+        module("KafkaWire", ["Essentials", nioCore]),
+
+        // Generated from Protocols/millrace.
+        module("AccessProtos", [protobuf], path: "Sources/Protos/AccessProtos"),
+        module("AdminProtos", [protobuf], path: "Sources/Protos/AdminProtos"),
+        module("DataProtos", [protobuf], path: "Sources/Protos/DataProtos"),
+        module("PeerProtos", [protobuf], path: "Sources/Protos/PeerProtos"),
+        module("StateProtos", ["AccessProtos", protobuf], path: "Sources/Protos/StateProtos"),
+
+        // State machines without I/O.
+        module("Raft", ["Essentials"]),
+        module("Replication", ["Essentials"]),
+        module("Coordination", ["Essentials", protobuf, heap]),
+        module("Groups", ["Coordination", "Essentials", "StateProtos", protobuf, heap]),
+        module("Transactions", ["Coordination", "Essentials", "StateProtos", protobuf]),
+        module(
+            "Queues", ["Coordination", "Essentials", "Records", "StateProtos", nioCore, protobuf]),
+        module("Access", ["AccessProtos", "Essentials", hashTrees]),
+        module(
+            "Metadata",
+            ["Access", "Configuration", "Essentials", "StateProtos", protobuf, hashTrees]),
+        module("Controller", ["Access", "Configuration", "Essentials", "Metadata", hashTrees]),
+
+        // Transport and authentication.
+        module("Port", ["Essentials", nioCore, nioPosix, nioTLS, nioSSL, logging]),
+        module("HTTP2", ["CNghttp2", "Essentials", nioCore]),
+        module(
+            "RPC",
+            [
+                "Essentials", "HTTP2", "Port", "Telemetry", nioCore, nioPosix, nioHTTP1, protobuf,
                 logging,
-            ], swiftSettings: settings),
-        .target(name: "Protocol", dependencies: [protobuf], swiftSettings: settings),
-        .target(name: "KafkaWire", dependencies: ["Essentials", nioCore], swiftSettings: settings),
-        .target(name: "Raft", dependencies: ["Essentials"], swiftSettings: settings),
-        .target(
-            name: "Access", dependencies: ["Essentials", "Protocol", hashTrees],
-            swiftSettings: settings),
-        .target(
-            name: "Identity",
-            dependencies: ["Access", "Essentials", "CCrypto", protobuf, hashTrees],
-            swiftSettings: settings),
-        .target(
-            name: "Metadata",
-            dependencies: [
-                "Access", "Configuration", "Essentials", "Protocol", protobuf, hashTrees,
-            ],
-            swiftSettings: settings),
-        .target(name: "Replication", dependencies: ["Essentials"], swiftSettings: settings),
-        .target(
-            name: "Coordination", dependencies: ["Essentials", protobuf, heap],
-            swiftSettings: settings),
-        .target(
-            name: "Groups",
-            dependencies: ["Coordination", "Essentials", "Protocol", protobuf, heap],
-            swiftSettings: settings),
-        .target(
-            name: "Transactions",
-            dependencies: ["Coordination", "Essentials", "Protocol", protobuf],
-            swiftSettings: settings),
-        .target(
-            name: "Queues",
-            dependencies: ["Coordination", "Essentials", "Protocol", "Records", nioCore, protobuf],
-            swiftSettings: settings),
-        .target(
-            name: "Configuration", dependencies: ["Essentials"],
-            swiftSettings: settings),
-        .target(
-            name: "Quorum",
-            dependencies: [
-                "Configuration", "Essentials", "Records", "Storage", "Raft", nioCore, nioPosix,
-                logging,
-            ], swiftSettings: settings),
-        .target(
-            name: "Controller",
-            dependencies: ["Access", "Configuration", "Essentials", "Metadata", hashTrees],
-            swiftSettings: settings),
-        .target(
-            name: "Node",
-            dependencies: [
-                "Essentials", "Records", "Storage", "RPC", "Port", "Protocol", "KafkaWire",
-                "Metadata", "Replication", "Coordination", "Groups", "Transactions", "Queues",
-                "Telemetry", "Access", "Identity", "Console",
-                "Configuration", "Raft", "Quorum", "Controller", nioCore, nioPosix, protobuf,
-                nioHTTP1, logging, metrics, deque, hashTrees,
-            ], swiftSettings: settings),
-        .target(
-            name: "Millrace",
-            dependencies: [
-                "Essentials", "Configuration", "Records", "Port", "RPC", "Protocol", nioCore,
-                nioPosix, protobuf, logging, deque,
-            ], path: "Sources/Client", exclude: ["README.md"], swiftSettings: settings),
+            ]),
+        module("Identity", ["Access", "CCrypto", "Essentials", protobuf]),
+
+        // The servers.
+        module(
+            "Quorum",
+            ["Configuration", "Essentials", "Raft", "Records", "Storage", nioCore, logging]),
+        module(
+            "NodeCore",
+            [
+                "Access", "AccessProtos", "AdminProtos", "Configuration", "Console", "Controller",
+                "Coordination", "Essentials", "Groups", "Identity", "Metadata", "PeerProtos",
+                "Port", "Quorum", "RPC", "Raft", "Records", "Replication", "Storage", "Telemetry",
+                nioCore, nioPosix, nioHTTP1, protobuf, hashTrees, logging, metrics,
+            ]),
+        module(
+            "ControllerServer",
+            [
+                "Access", "AccessProtos", "AdminProtos", "Configuration", "Controller",
+                "Coordination", "Essentials", "Identity", "Metadata", "NodeCore", "PeerProtos",
+                "Quorum", "RPC", "Raft", nioCore, protobuf, hashTrees, deque, logging,
+            ]),
+        module(
+            "Replicas",
+            [
+                "Configuration", "Controller", "Coordination", "Essentials", "Metadata", "NodeCore",
+                "Port", "RPC", "Records", "Replication", "Storage", "Telemetry", "Transactions",
+                nioCore, hashTrees, deque, logging,
+            ]),
+        module(
+            "BrokerServices",
+            [
+                "Access", "AdminProtos", "Configuration", "Controller", "Coordination",
+                "DataProtos", "Essentials", "Groups", "Metadata", "NodeCore", "Port", "Queues",
+                "RPC", "Records", "Replicas", "Replication", "StateProtos", "Storage", "Telemetry",
+                "Transactions", nioCore, protobuf, hashTrees, deque, logging,
+            ]),
+        module(
+            "RPCServer",
+            [
+                "Access", "AccessProtos", "AdminProtos", "BrokerServices", "Configuration",
+                "Controller", "DataProtos", "Essentials", "Groups", "Identity", "Metadata",
+                "NodeCore", "Port", "RPC", "Records", "Replicas", "StateProtos", "Storage",
+                "Transactions", nioCore, protobuf, hashTrees, deque, logging,
+            ]),
+        module(
+            "KafkaServer",
+            [
+                "Access", "AccessProtos", "AdminProtos", "BrokerServices", "Configuration",
+                "Controller", "Coordination", "DataProtos", "Essentials", "Groups", "Identity",
+                "KafkaWire", "Metadata", "NodeCore", "Port", "RPC", "Records", "Replicas",
+                "Storage", "Telemetry", "Transactions", nioCore, nioPosix, protobuf, hashTrees,
+                deque, logging,
+            ]),
+        module(
+            "Node",
+            [
+                "AdminProtos", "BrokerServices", "Configuration", "Controller", "ControllerServer",
+                "Essentials", "Groups", "KafkaServer", "Metadata", "NodeCore", "Port", "Quorum",
+                "RPC", "RPCServer", "Raft", "Replicas", "Replication", "Storage", "Telemetry",
+                nioCore, nioPosix, hashTrees, deque, logging, metrics,
+            ]),
+
+        // The client library and the command line.
+        module(
+            "Millrace",
+            [
+                "AccessProtos", "AdminProtos", "Configuration", "DataProtos", "Essentials", "Port",
+                "RPC", "Records", nioCore, nioPosix, protobuf, deque, logging,
+            ], path: "Sources/Client", exclude: ["README.md"]),
+        module(
+            "CommandSupport",
+            ["Configuration", "Essentials", "Millrace", "Storage", nioCore, arguments]),
+        module(
+            "ClientCommands",
+            [
+                "Access", "AccessProtos", "CommandSupport", "Configuration", "Controller",
+                "Essentials", "Identity", "Metadata", "Millrace", "NodeCore", "RPC", nioCore,
+                arguments,
+            ]),
+        module(
+            "BenchCommands",
+            [
+                "CommandSupport", "Configuration", "Controller", "Essentials", "Metadata",
+                "Millrace", "Quorum", "Raft", "Storage", nioCore, hashTrees, arguments,
+            ]),
+        module(
+            "LocalCommands",
+            [
+                "AdminProtos", "CommandSupport", "Configuration", "Essentials", "Identity",
+                "Metadata", "Millrace", "NodeCore", "Quorum", "RPC", "Raft", "Records", "Storage",
+                nioCore, nioPosix, logging, arguments,
+            ]),
         .executableTarget(
             name: "CommandLine",
             dependencies: [
-                "Essentials", "Records", "Storage", "RPC", "Protocol", "Configuration", "Raft",
-                "Metadata", "Quorum", "Controller", "Node", "Telemetry", "Access", "Identity",
-                "Millrace", arguments, logging, metrics, nioCore, nioPosix,
-                hashTrees,
+                "BenchCommands", "ClientCommands", "CommandSupport", "Configuration", "Essentials",
+                "LocalCommands", "Metadata", "Millrace", "Node", "NodeCore", "Storage", "Telemetry",
+                nioCore, logging, metrics, arguments,
             ], swiftSettings: settings),
-        // What uses the client library on the machines that `Tests/simulate` simulates: for tests, in no product.
+
+        // For tests; in no product.
         .executableTarget(
             name: "SimulatedClient", dependencies: ["Millrace", nioCore],
             path: "Tests/ClusterSimulation/Client", swiftSettings: settings),
-        // Disks that fail, and what orders the events of a simulation: for tests, in no product.
-        .target(
-            name: "TestSupport", dependencies: ["Essentials", "Storage"], path: "Tests/Support",
-            swiftSettings: settings),
-        .target(
-            name: "SimulationSupport", dependencies: ["Essentials", heap], path: "Tests/Simulation",
-            swiftSettings: settings),
-        .testTarget(name: "EssentialsTests", dependencies: ["Essentials"], swiftSettings: settings),
-        .testTarget(
-            name: "RecordsTests", dependencies: ["Records", "Essentials", nioCore],
-            exclude: ["CrossCheck", "Fixtures"], swiftSettings: settings),
-        .testTarget(
-            name: "StorageTests",
-            dependencies: [
-                "Storage", "Records", "Essentials", "SimulationSupport", "TestSupport", nioCore,
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "PortTests",
-            dependencies: ["Port", "Essentials", nioCore, nioPosix, nioEmbedded, logging],
-            swiftSettings: settings),
-        .testTarget(
-            name: "TelemetryTests", dependencies: ["Telemetry", "Essentials", metrics],
-            swiftSettings: settings),
-        .testTarget(
-            name: "HTTP2Tests",
-            dependencies: ["HTTP2", "Essentials", nioCore, nioEmbedded],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RPCTests",
-            dependencies: [
-                "RPC", "Port", "HTTP2", "Protocol", "Essentials", nioCore, nioPosix,
-                nioEmbedded, protobuf, logging,
-            ], swiftSettings: settings),
-        .testTarget(
-            name: "KafkaWireTests", dependencies: ["KafkaWire", "Essentials", nioCore],
-            exclude: ["CrossCheck", "Fixtures"], swiftSettings: settings),
-        .testTarget(
-            name: "RaftTests", dependencies: ["Raft", "Essentials", "SimulationSupport"],
-            exclude: ["Scenarios"], swiftSettings: settings),
-        .testTarget(
-            name: "QuorumTests",
-            dependencies: [
-                "Quorum", "Raft", "Configuration", "Records", "Storage", "Essentials",
-                "TestSupport",
-                nioCore, nioPosix, logging,
-            ], swiftSettings: settings),
-        .testTarget(
-            name: "AccessTests", dependencies: ["Access", "Essentials", "Protocol"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "IdentityTests", dependencies: ["Identity", "Access", "Essentials"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MetadataTests",
-            dependencies: ["Metadata", "Configuration", "Essentials", hashTrees],
-            swiftSettings: settings),
-        .testTarget(
-            name: "ControllerTests",
-            dependencies: [
-                "Access", "Controller", "Configuration", "Metadata", "Essentials", hashTrees,
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "ReplicationTests",
-            dependencies: [
-                "Replication", "Controller", "Configuration", "Metadata", "Essentials",
-                "SimulationSupport", hashTrees,
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "GroupsTests",
-            dependencies: ["Groups", "Coordination", "Essentials", "SimulationSupport"],
-            exclude: ["Scenarios"], swiftSettings: settings),
-        .testTarget(
-            name: "TransactionsTests",
-            dependencies: [
-                "Transactions", "Coordination", "Essentials", "Records", "Storage",
-                "SimulationSupport",
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "QueuesTests",
-            dependencies: [
-                "Queues", "Coordination", "Essentials", "Records", "SimulationSupport", nioCore,
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "ConfigurationTests", dependencies: ["Configuration", "Essentials"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "NodeTests",
-            dependencies: [
-                "Node", "Controller", "Metadata", "Replication", "Configuration", "Raft", "Quorum",
-                "RPC", "Port", "Protocol", "Storage", "Essentials", nioCore,
-                nioPosix, nioEmbedded, protobuf, logging, hashTrees,
-            ], swiftSettings: settings),
-        .testTarget(
-            name: "BrokerTests",
-            dependencies: [
-                "Node", "Controller", "Metadata", "Replication", "Groups", "Configuration", "Raft",
-                "Quorum", "RPC", "Port", "Protocol", "KafkaWire", "Records", "Storage",
-                "Coordination", "Transactions", "Essentials", "TestSupport", "Access", nioCore,
-                nioPosix, nioEmbedded, protobuf, logging, hashTrees,
-            ], swiftSettings: settings),
-        .testTarget(
-            name: "MillraceTests",
-            dependencies: [
-                "Millrace", "Essentials", "Records", "Storage", "RPC", "Port", "Protocol", "Groups",
-                "Coordination", "SimulationSupport", nioCore, nioPosix, protobuf, logging,
-            ], swiftSettings: settings),
-        .testTarget(
-            name: "CommandLineTests", dependencies: ["CommandLine"], swiftSettings: settings),
+        module("TestSupport", ["Essentials", "Storage"], path: "Tests/Support"),
+        module("SimulationSupport", ["Essentials", heap], path: "Tests/Simulation"),
+
+        tests("AccessTests", ["Access", "AccessProtos", "Essentials"]),
+        tests(
+            "BrokerTests",
+            [
+                "Access", "AdminProtos", "BrokerServices", "Configuration", "Controller",
+                "Coordination", "DataProtos", "Essentials", "Groups", "KafkaServer", "KafkaWire",
+                "Metadata", "Node", "NodeCore", "PeerProtos", "Port", "Quorum", "RPC", "RPCServer",
+                "Raft", "Records", "Replicas", "Replication", "Storage", "Telemetry", "TestSupport",
+                "Transactions", nioCore, nioPosix, nioEmbedded, protobuf, hashTrees, logging,
+            ]),
         // These start the binary and do not link its code.
-        .testTarget(
-            name: "ClusterTests", dependencies: ["Millrace", nioCore],
-            exclude: ["Clients", "Security"],
-            swiftSettings: settings),
+        tests("ClusterTests", ["Millrace", nioCore], exclude: ["Clients", "Security"]),
+        tests("CommandLineTests", ["CommandLine", "LocalCommands"]),
+        tests("ConfigurationTests", ["Configuration", "Essentials"]),
+        tests(
+            "ControllerTests",
+            ["Access", "Configuration", "Controller", "Essentials", "Metadata", hashTrees]),
+        tests("EssentialsTests", ["Essentials"]),
+        tests(
+            "GroupsTests", ["Coordination", "Essentials", "Groups", "SimulationSupport"],
+            exclude: ["Scenarios"]),
+        tests("HTTP2Tests", ["Essentials", "HTTP2", nioCore, nioEmbedded]),
+        tests("IdentityTests", ["Access", "Essentials", "Identity"]),
+        tests(
+            "KafkaWireTests", ["Essentials", "KafkaWire", nioCore],
+            exclude: ["CrossCheck", "Fixtures"]),
+        tests("MetadataTests", ["Configuration", "Essentials", "Metadata", hashTrees]),
+        tests(
+            "MillraceTests",
+            [
+                "AdminProtos", "Coordination", "DataProtos", "Essentials", "Groups", "Millrace",
+                "Port", "RPC", "Records", "SimulationSupport", "Storage", nioCore, nioPosix,
+                protobuf, logging,
+            ]),
+        tests(
+            "NodeTests",
+            [
+                "Access", "AdminProtos", "Configuration", "Controller", "ControllerServer",
+                "Essentials", "Metadata", "Node", "NodeCore", "PeerProtos", "Port", "Quorum", "RPC",
+                "Raft", "Replicas", "Replication", "Storage", nioCore, nioPosix, nioEmbedded,
+                protobuf, hashTrees, logging,
+            ]),
+        tests("PortTests", ["Essentials", "Port", nioCore, nioPosix, nioEmbedded, logging]),
+        tests(
+            "QueuesTests",
+            ["Coordination", "Essentials", "Queues", "Records", "SimulationSupport", nioCore]),
+        tests(
+            "QuorumTests",
+            [
+                "Configuration", "Essentials", "Quorum", "Raft", "Records", "Storage",
+                "TestSupport", nioCore, nioPosix, logging,
+            ]),
+        tests(
+            "RPCTests",
+            [
+                "AdminProtos", "DataProtos", "Essentials", "HTTP2", "Port", "RPC", nioCore,
+                nioPosix, nioEmbedded, protobuf, logging,
+            ]),
+        tests("RaftTests", ["Essentials", "Raft", "SimulationSupport"], exclude: ["Scenarios"]),
+        tests(
+            "RecordsTests", ["Essentials", "Records", nioCore], exclude: ["CrossCheck", "Fixtures"]),
+        tests(
+            "ReplicationTests",
+            [
+                "Configuration", "Controller", "Essentials", "Metadata", "Replication",
+                "SimulationSupport", hashTrees,
+            ]),
+        tests(
+            "StorageTests",
+            ["Essentials", "Records", "SimulationSupport", "Storage", "TestSupport", nioCore]),
+        tests("TelemetryTests", ["Essentials", "Telemetry", metrics]),
+        tests(
+            "TransactionsTests",
+            [
+                "Coordination", "Essentials", "Records", "SimulationSupport", "Storage",
+                "Transactions",
+            ]),
     ]
 )
 

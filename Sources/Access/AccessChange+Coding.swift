@@ -1,6 +1,6 @@
+package import AccessProtos
 package import Essentials
 import FoundationEssentials
-package import Protocol
 
 extension AccessChange {
     /// The salt key is stored as a credential with this mechanism and no user.

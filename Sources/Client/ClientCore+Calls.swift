@@ -1,6 +1,6 @@
+import AdminProtos
 import Essentials
 import NIOCore
-import Protocol
 import RPC
 import SwiftProtobuf
 

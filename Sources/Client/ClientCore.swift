@@ -1,6 +1,6 @@
+import DataProtos
 import Essentials
 import NIOCore
-import Protocol
 import RPC
 import Synchronization
 

@@ -1,5 +1,5 @@
+import DataProtos
 import Essentials
-import Protocol
 
 /// The client's metadata cache: the brokers, and the partition leaders of the topics in use.
 struct ClusterMetadata: Sendable {

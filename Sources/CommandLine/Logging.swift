@@ -1,8 +1,9 @@
+import CommandSupport
 import Configuration
 import CoreMetrics
 import Essentials
 import Logging
-import Node
+import NodeCore
 import Telemetry
 
 /// Writes each log message of a node as one line to standard error.

@@ -1,8 +1,12 @@
-import Millrace
 import ArgumentParser
+import BenchCommands
+import ClientCommands
+import CommandSupport
 import Essentials
 import Glibc
+import LocalCommands
 import Metadata
+import Millrace
 
 /// The root command of the `millrace` executable, which runs all nodes and tools.
 struct RootCommand: AsyncParsableCommand {

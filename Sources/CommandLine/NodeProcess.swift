@@ -1,10 +1,11 @@
+import CommandSupport
 import Configuration
 import CoreMetrics
 import Essentials
 import Glibc
 import Logging
 import NIOCore
-import Node
+import NodeCore
 import Storage
 import Telemetry
 

@@ -1,3 +1,4 @@
+import CommandSupport
 import Glibc
 
 /// Reports a node's state to systemd, for units with `Type=notify` (sd_notify(3)).

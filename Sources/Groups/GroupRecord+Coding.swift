@@ -1,9 +1,8 @@
 package import Coordination
 package import Essentials
-import Protocol
-import SwiftProtobuf
-
 import FoundationEssentials
+import StateProtos
+import SwiftProtobuf
 
 /// The key prefixes; those from 100 up avoid the range that Kafka uses.
 private enum KeyKind {

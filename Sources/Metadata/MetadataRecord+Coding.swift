@@ -1,10 +1,9 @@
-import Configuration
 import Access
+import Configuration
 import Essentials
-import Protocol
-import SwiftProtobuf
-
 import FoundationEssentials
+import StateProtos
+import SwiftProtobuf
 
 extension MetadataRecord {
     /// The record as one protobuf `MetadataRecord`.

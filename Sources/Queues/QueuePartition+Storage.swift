@@ -1,6 +1,6 @@
 import Coordination
 import Essentials
-import Protocol
+import StateProtos
 import SwiftProtobuf
 
 /// A partition is stored as a header and, from metadata level 7 on, as backlog pages.

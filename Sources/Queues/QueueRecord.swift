@@ -1,6 +1,6 @@
 import Coordination
 import Essentials
-import Protocol
+import StateProtos
 import SwiftProtobuf
 
 /// A record of `__share_group_state`; a `nil` value is a tombstone.

@@ -1,7 +1,7 @@
 import Coordination
 package import Essentials
 import FoundationEssentials
-package import Protocol
+package import StateProtos
 import SwiftProtobuf
 
 extension Transaction {

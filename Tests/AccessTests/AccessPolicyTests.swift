@@ -1,6 +1,6 @@
 import Access
+import AccessProtos
 import Essentials
-import Protocol
 import Testing
 
 @Suite struct AccessPolicyTests {

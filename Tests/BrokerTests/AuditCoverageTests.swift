@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import Node
+@testable import RPCServer
 
 @Suite struct AuditCoverageTests {
     /// Methods that only read, or that producers, consumers and workers call in the course of their work.

@@ -5,7 +5,8 @@ import NIOCore
 import RPC
 import Testing
 
-@testable import Node
+@testable import NodeCore
+@testable import RPCServer
 
 @Suite final class AuditFileTests: Sendable {
     private let directory = NSTemporaryDirectory() + "audit-\(UniqueID.random())"

@@ -10,6 +10,7 @@ import Replication
 import Testing
 
 @testable import Node
+@testable import NodeCore
 
 /// The broker's side of registration, heartbeats and controlled shutdown, against a controller that
 /// says what the test wants, on a clock that the test moves.

@@ -4,7 +4,7 @@ import Logging
 import Metadata
 import Testing
 
-@testable import Node
+@testable import NodeCore
 @testable import Quorum
 
 /// The broker's copy of the metadata, fed by hand, where the test runs.

@@ -1,4 +1,6 @@
+import AdminProtos
 import Configuration
+import DataProtos
 import Essentials
 import Foundation
 import KafkaWire
@@ -6,7 +8,6 @@ import Logging
 import Metadata
 import NIOCore
 import NIOPosix
-import Protocol
 import Quorum
 import RPC
 import Raft

@@ -1,17 +1,20 @@
+import DataProtos
 import Essentials
 import Logging
 import Metadata
 import NIOCore
 import NIOPosix
 import Port
-import Protocol
 import RPC
 import Records
 import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import Node
+@testable import BrokerServices
+@testable import NodeCore
+@testable import RPCServer
+@testable import Replicas
 
 /// Streams of committed batches, over a connection.
 @Suite struct FetchStreamTests {

@@ -5,7 +5,7 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Node
+@testable import Replicas
 
 /// Clients that read from replicas that follow (KIP-392), broker 1 being the leader.
 extension PendingFetchTests {

@@ -1,16 +1,18 @@
 import Coordination
+import DataProtos
 import Essentials
 import Foundation
 import Groups
 import Metadata
 import NIOCore
-import Protocol
 import RPC
 import Records
 import Replication
 import Testing
 
-@testable import Node
+@testable import BrokerServices
+@testable import NodeCore
+@testable import Replicas
 
 /// Groups on real brokers, called by clients over connections.
 @Suite("Brokers coordinate groups", .timeLimit(.minutes(10)))

@@ -1,17 +1,21 @@
 import Configuration
+import DataProtos
 import Essentials
 import Logging
 import Metadata
 import NIOCore
 import NIOPosix
-import Protocol
-import RPC
 import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import Node
+@testable import BrokerServices
+@testable import KafkaServer
+@testable import NodeCore
 @testable import Quorum
+@testable import RPC
+@testable import RPCServer
+@testable import Replicas
 
 /// What a broker of a `ReplicaCluster` has for groups, and for clients that read.
 final class GroupParts: Sendable {

@@ -5,14 +5,15 @@ import Logging
 import Metadata
 import NIOCore
 import NIOPosix
-import Protocol
 import RPC
 import Records
 import Storage
 import Testing
 
-@testable import Node
+@testable import BrokerServices
+@testable import NodeCore
 @testable import Quorum
+@testable import Replicas
 
 @Suite("Configs take effect while the broker runs")
 struct LiveConfigTests {

@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Node
+@testable import Replicas
 
 @Suite struct LoadReporterTests {
     /// What a controller is told, which answers as the test says.

@@ -5,6 +5,8 @@ import Metadata
 import Testing
 
 @testable import Node
+@testable import NodeCore
+@testable import Replicas
 
 @Suite("What monitoring is told")
 struct MonitoringTests {

@@ -1,4 +1,3 @@
-import Transactions
 import Essentials
 import Logging
 import Metadata
@@ -6,9 +5,12 @@ import NIOCore
 import NIOPosix
 import Synchronization
 import Testing
+import Transactions
 
-@testable import Node
+@testable import BrokerServices
+@testable import NodeCore
 @testable import Quorum
+@testable import Replicas
 
 /// Which requests a broker serves itself, which it passes on, and what it tells everybody else.
 @Suite struct PartitionServiceTests {

@@ -5,7 +5,9 @@ import Replication
 import Synchronization
 import Testing
 
-@testable import Node
+@testable import BrokerServices
+@testable import NodeCore
+@testable import Replicas
 
 /// Fetches that wait, on the loop of a real replica.
 @Suite struct PendingFetchTests {

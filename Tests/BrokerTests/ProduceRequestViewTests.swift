@@ -1,12 +1,13 @@
+import DataProtos
 import Essentials
 import NIOCore
-import Protocol
 import RPC
 import Records
 import SwiftProtobuf
 import Testing
 
-@testable import Node
+@testable import RPCServer
+@testable import Replicas
 
 @Suite("Produce requests in the readable form")
 struct ProduceRequestViewTests {

@@ -1,7 +1,7 @@
 import Essentials
 import Testing
 
-@testable import Node
+@testable import BrokerServices
 
 struct ProducerIDsTests {
     /// A producer that took the refusal for final would send its batches without numbers, and write some of them twice.

@@ -1,11 +1,12 @@
+import DataProtos
 import Essentials
 import Foundation
 import NIOCore
-import Protocol
 import SwiftProtobuf
 import Testing
 
-@testable import Node
+@testable import RPCServer
+@testable import Replicas
 
 @Suite struct ProtobufFieldsTests {
     private func request() throws -> (WireProduceRequest, ByteBuffer) {

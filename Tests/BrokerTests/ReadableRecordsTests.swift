@@ -1,13 +1,13 @@
+import DataProtos
 import Essentials
 import Foundation
 import Metadata
 import NIOCore
-import Protocol
 import RPC
 import Records
 import Testing
 
-@testable import Node
+@testable import RPCServer
 
 @Suite struct ReadableRecordsTests {
     private func image(partitions: Int) throws -> MetadataImage {

@@ -2,7 +2,7 @@ import Essentials
 import NIOCore
 import Testing
 
-@testable import Node
+@testable import BrokerServices
 
 /// Whom a broker asks for the records of clients that leave that to it.
 @Suite struct RelayedRouteTests {

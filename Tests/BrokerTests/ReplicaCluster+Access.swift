@@ -3,8 +3,9 @@ import Essentials
 import Metadata
 import NIOCore
 
-@testable import Node
+@testable import NodeCore
 @testable import RPC
+@testable import Replicas
 
 /// The users of a `ReplicaCluster`, which has no TLS: a call's client id is its user, with the password `key(1)`.
 enum TestUser {

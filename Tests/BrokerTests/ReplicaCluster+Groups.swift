@@ -6,7 +6,7 @@ import Metadata
 import NIOCore
 import Testing
 
-@testable import Node
+@testable import Replicas
 
 extension ReplicaCluster {
     /// The partition of `__consumer_offsets` that coordinates a group.

@@ -15,7 +15,10 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Node
+@testable import KafkaServer
+@testable import NodeCore
+@testable import RPCServer
+@testable import Replicas
 
 /// Brokers in this process that replicate over loopback, and a controller that is always right.
 final class ReplicaCluster: Sendable {

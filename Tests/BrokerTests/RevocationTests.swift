@@ -1,13 +1,13 @@
 import Access
 import Configuration
+import DataProtos
 import Essentials
 import Logging
 import NIOCore
-import Protocol
 import RPC
 import Testing
 
-@testable import Node
+@testable import NodeCore
 
 /// X7 and X8 over gRPC: calls that wait or stream end with their access, and name nothing that is hidden.
 @Suite(.timeLimit(.minutes(10))) struct RevocationTests {

@@ -3,7 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import Node
+@testable import NodeCore
 
 /// The one answer of a call to a service, and what ends one that nobody waits for.
 @Suite struct ServiceCallTests {

@@ -5,7 +5,8 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import Node
+@testable import NodeCore
+@testable import Replicas
 
 @Suite struct StallTests {
     @Test func onlyWhatStaysAtOneOffsetForTooLongIsReported() {

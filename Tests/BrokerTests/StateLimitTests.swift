@@ -1,11 +1,11 @@
 import Configuration
 import Coordination
+import DataProtos
 import Essentials
 import Groups
 import Logging
 import Metadata
 import NIOCore
-import Protocol
 import Records
 import Replication
 import Storage
@@ -14,7 +14,10 @@ import Telemetry
 import Testing
 import Transactions
 
-@testable import Node
+@testable import BrokerServices
+@testable import KafkaServer
+@testable import NodeCore
+@testable import Replicas
 
 /// X5.
 @Suite("Brokers limit the state that clients create", .timeLimit(.minutes(10)))

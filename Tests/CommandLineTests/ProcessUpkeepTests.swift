@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import CommandLine
+@testable import LocalCommands
 
 /// Log rotation and systemd notification.
 @Suite struct ProcessUpkeepTests {

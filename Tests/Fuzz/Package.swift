@@ -62,14 +62,14 @@ let package = Package(
             ], swiftSettings: settings),
         // Only the types of the group records.
         .target(
-            name: "Protocol", dependencies: [protobuf],
+            name: "StateProtos", dependencies: [protobuf], path: "Sources/Protos/StateProtos",
             sources: ["millrace_internal_v1_groups.pb.swift"], swiftSettings: settings),
         .target(
             name: "Coordination", dependencies: ["Essentials", protobuf, heap],
             swiftSettings: settings),
         .target(
             name: "Groups",
-            dependencies: ["Coordination", "Essentials", "Protocol", protobuf, hashTrees, heap],
+            dependencies: ["Coordination", "Essentials", "StateProtos", protobuf, hashTrees, heap],
             swiftSettings: settings),
         // Only the token and key parsers.
         .target(

@@ -1,9 +1,9 @@
+import AdminProtos
 import Essentials
 import Logging
 import NIOCore
 import NIOPosix
 import Port
-import Protocol
 import RPC
 import SwiftProtobuf
 import Synchronization

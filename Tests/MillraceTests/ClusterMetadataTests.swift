@@ -1,5 +1,5 @@
+import DataProtos
 import Essentials
-import Protocol
 import Testing
 
 @testable internal import Millrace

@@ -1,10 +1,10 @@
+import DataProtos
 import Essentials
 import FoundationEssentials
 import Logging
 import NIOCore
 import NIOPosix
 import Port
-import Protocol
 import RPC
 import Records
 import Storage

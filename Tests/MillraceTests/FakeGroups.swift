@@ -1,8 +1,8 @@
 import Coordination
+import DataProtos
 import Essentials
 import Groups
 import NIOCore
-import Protocol
 import RPC
 import SwiftProtobuf
 import Synchronization

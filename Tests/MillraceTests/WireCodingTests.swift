@@ -1,7 +1,7 @@
+import DataProtos
 import Essentials
 import FoundationEssentials
 import NIOCore
-import Protocol
 import SwiftProtobuf
 import Testing
 

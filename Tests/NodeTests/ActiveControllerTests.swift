@@ -8,7 +8,7 @@ import NIOEmbedded
 import RPC
 import Testing
 
-@testable import Node
+@testable import ControllerServer
 @testable import Quorum
 
 /// The shell on a log whose commits happen when the test says so.

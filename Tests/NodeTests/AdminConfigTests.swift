@@ -1,7 +1,7 @@
+import AdminProtos
 import Essentials
 import Foundation
-import Node
-import Protocol
+import PeerProtos
 import RPC
 import SwiftProtobuf
 import Testing

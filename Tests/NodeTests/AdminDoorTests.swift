@@ -1,7 +1,8 @@
 import Foundation
 import Testing
 
-@testable import Node
+@testable import ControllerServer
+@testable import NodeCore
 
 /// The list of methods that any node takes, against the contract they come from.
 @Suite struct AdminDoorTests {

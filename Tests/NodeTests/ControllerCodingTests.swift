@@ -3,11 +3,11 @@ import Controller
 import Essentials
 import Foundation
 import Metadata
-import Protocol
+import PeerProtos
 import Replication
 import Testing
 
-@testable import Node
+@testable import NodeCore
 
 /// What a broker tells the active controller arrives as it was meant, and so does the answer.
 @Suite struct ControllerCodingTests {

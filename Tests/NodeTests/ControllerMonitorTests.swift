@@ -1,8 +1,9 @@
+import AdminProtos
 import Essentials
-import Protocol
 import Testing
 
 @testable import Node
+@testable import NodeCore
 
 @Suite("Whether a controller may be stopped")
 struct ControllerMonitorTests {

@@ -1,9 +1,9 @@
+import AdminProtos
 import Essentials
 import Foundation
 import Metadata
 import NIOCore
-import Node
-import Protocol
+import PeerProtos
 import RPC
 import SwiftProtobuf
 import Testing

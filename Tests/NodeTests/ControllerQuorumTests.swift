@@ -1,7 +1,7 @@
+import AdminProtos
 import Configuration
 import Essentials
-import Node
-import Protocol
+import PeerProtos
 import RPC
 import Testing
 

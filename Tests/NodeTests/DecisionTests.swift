@@ -5,7 +5,7 @@ import Metadata
 import RPC
 import Testing
 
-@testable import Node
+@testable import ControllerServer
 @testable import Quorum
 
 /// Decisions are seen whole or not at all, and only those who may take part in them.

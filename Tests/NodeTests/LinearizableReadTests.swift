@@ -5,7 +5,7 @@ import Metadata
 import RPC
 import Testing
 
-@testable import Node
+@testable import ControllerServer
 @testable import Quorum
 
 /// What the active controller answers only once a majority has said that it still leads.

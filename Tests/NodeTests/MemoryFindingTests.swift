@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Node
+@testable import NodeCore
 
 @Suite struct MemoryFindingTests {
     private final class Clock: Sendable {

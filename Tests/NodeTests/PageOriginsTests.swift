@@ -1,7 +1,7 @@
 import Configuration
 import Testing
 
-@testable import Node
+@testable import NodeCore
 
 @Suite struct PageOriginsTests {
     private func allows(_ origin: String, site: String? = nil, sentTo authority: String? = nil)

@@ -4,7 +4,7 @@ import NIOCore
 import RPC
 import Testing
 
-@testable import Node
+@testable import NodeCore
 
 /// C16: a broker's advertised address may lead to another process.
 @Suite struct PeerProbeTests {

@@ -1,8 +1,7 @@
+import AdminProtos
 import Configuration
 import Essentials
 import Foundation
-import Node
-import Protocol
 import RPC
 import SwiftProtobuf
 import Testing

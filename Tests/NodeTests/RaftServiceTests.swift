@@ -3,13 +3,14 @@ import Essentials
 import Logging
 import NIOCore
 import NIOPosix
-import Node
 import Port
 import Quorum
 import RPC
 import Raft
 import Synchronization
 import Testing
+
+@testable import NodeCore
 
 /// What replicas of the metadata log say to each other arrives as it was said, over a real connection.
 struct RaftServiceTests {

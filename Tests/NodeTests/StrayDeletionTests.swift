@@ -2,7 +2,7 @@ import Essentials
 import Metadata
 import Testing
 
-@testable import Node
+@testable import Replicas
 @testable import Storage
 
 struct StrayDeletionTests {

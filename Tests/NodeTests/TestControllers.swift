@@ -1,3 +1,4 @@
+import AdminProtos
 import Configuration
 import Controller
 import Essentials
@@ -6,9 +7,8 @@ import Logging
 import Metadata
 import NIOCore
 import NIOPosix
-import Node
+import PeerProtos
 import Port
-import Protocol
 import Quorum
 import RPC
 import Raft
@@ -16,6 +16,8 @@ import Storage
 import SwiftProtobuf
 import Synchronization
 import Testing
+
+@testable import Node
 
 /// Controllers in this process, on loopback, with directories of their own.
 final class TestControllers: Sendable {

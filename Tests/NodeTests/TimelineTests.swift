@@ -3,7 +3,7 @@ import Essentials
 import Metadata
 import Testing
 
-@testable import Node
+@testable import ControllerServer
 @testable import Quorum
 
 @Suite struct TimelineTests {

@@ -3,7 +3,6 @@ import Logging
 import NIOCore
 import NIOPosix
 import Port
-import Protocol
 import SwiftProtobuf
 import Synchronization
 

@@ -1,6 +1,7 @@
+import AdminProtos
+import DataProtos
 import Essentials
 import NIOCore
-import Protocol
 import RPC
 import SwiftProtobuf
 import Testing

@@ -1,8 +1,8 @@
+import DataProtos
 import Essentials
 import HTTP2
 import NIOCore
 import Port
-import Protocol
 import Synchronization
 import Testing
 

@@ -1,3 +1,4 @@
+import BrokerServices
 import Configuration
 import Controller
 import Essentials
@@ -5,6 +6,8 @@ import HashTreeCollections
 import Logging
 import Metadata
 import NIOCore
+import NodeCore
+import Replicas
 
 /// Checks periodically that this broker's data loops, its peers and their copies make progress.
 ///

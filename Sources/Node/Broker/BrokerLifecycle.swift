@@ -5,6 +5,7 @@ import HashTreeCollections
 import Logging
 import Metadata
 import NIOCore
+import NodeCore
 import Synchronization
 
 /// Keeps this broker's place in the cluster: registration, heartbeats, controlled shutdown.

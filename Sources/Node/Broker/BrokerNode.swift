@@ -3,6 +3,7 @@ import Essentials
 package import Logging
 import NIOCore
 import NIOPosix
+package import NodeCore
 import Port
 import Quorum
 import Storage

@@ -1,12 +1,18 @@
+import BrokerServices
 import Configuration
 import Controller
+import ControllerServer
 import Essentials
+import KafkaServer
 import Logging
 import Metadata
 import NIOCore
+import NodeCore
 import Port
 import Quorum
 import RPC
+import RPCServer
+import Replicas
 import Storage
 
 /// What a broker is made of.

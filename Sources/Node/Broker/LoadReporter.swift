@@ -1,6 +1,7 @@
 import Controller
 import Essentials
 import NIOCore
+import Replicas
 import Storage
 
 /// Tells the active controller every few seconds what this broker's partitions cost, and how full its disks are.

@@ -4,6 +4,7 @@ import Essentials
 import Logging
 import Metadata
 import NIOCore
+import NodeCore
 import RPC
 
 /// Probes every other active broker at its advertised address, for the controller to decide who is ready (C16).

@@ -1,9 +1,12 @@
+import BrokerServices
 import Configuration
 import Controller
 import Essentials
 import HashTreeCollections
 import Metadata
 import NIOCore
+import NodeCore
+import Replicas
 import Storage
 import Telemetry
 

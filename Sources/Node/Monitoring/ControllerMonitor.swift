@@ -1,12 +1,15 @@
+import AdminProtos
 import Configuration
 import Controller
+import ControllerServer
 import CoreMetrics
 import Essentials
 import HashTreeCollections
 import Metadata
 import NIOCore
-import Protocol
+import NodeCore
 import Quorum
+import RPC
 import Raft
 import Telemetry
 

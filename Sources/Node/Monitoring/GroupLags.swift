@@ -1,7 +1,10 @@
+import BrokerServices
 import Essentials
 import Groups
 import Metadata
 import NIOCore
+import NodeCore
+import Replicas
 import Synchronization
 
 /// How far the consumer groups that this broker coordinates are behind.

@@ -1,5 +1,6 @@
 import Configuration
 import Essentials
+import NodeCore
 import Port
 import Telemetry
 

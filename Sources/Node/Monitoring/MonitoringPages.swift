@@ -1,5 +1,6 @@
 import Essentials
 import NIOCore
+import NodeCore
 import RPC
 import Telemetry
 

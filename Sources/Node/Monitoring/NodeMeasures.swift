@@ -2,6 +2,7 @@ import Configuration
 import Essentials
 import Logging
 import Metadata
+import NodeCore
 import Port
 import RPC
 import Synchronization

@@ -1,4 +1,5 @@
 import Glibc
+import NodeCore
 import Telemetry
 
 /// What the system knows of this process.

@@ -1,6 +1,8 @@
 import DequeModule
 import Essentials
 import NIOCore
+import NodeCore
+import Replicas
 import Replication
 import Storage
 

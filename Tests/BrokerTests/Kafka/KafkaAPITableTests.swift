@@ -2,7 +2,7 @@ import Foundation
 import KafkaWire
 import Testing
 
-@testable import Node
+@testable import KafkaServer
 
 @Suite struct KafkaAPITableTests {
     @Test func thePageListsExactlyTheSupportedAPIs() throws {

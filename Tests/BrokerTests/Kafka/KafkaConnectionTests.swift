@@ -8,7 +8,8 @@ import Port
 import RPC
 import Testing
 
-@testable import Node
+@testable import KafkaServer
+@testable import NodeCore
 
 /// In which order requests of one connection take effect and are answered, and what ends it.
 @Suite struct KafkaConnectionTests {

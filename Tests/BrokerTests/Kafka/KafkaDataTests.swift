@@ -6,7 +6,7 @@ import NIOCore
 import Records
 import Testing
 
-@testable import Node
+@testable import KafkaServer
 
 /// Records that are written and read in Kafka's protocol, at real replicas.
 @Suite struct KafkaDataTests {

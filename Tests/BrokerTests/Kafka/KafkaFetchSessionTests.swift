@@ -6,7 +6,7 @@ import Port
 import Records
 import Testing
 
-@testable import Node
+@testable import KafkaServer
 
 /// Clients that name only the partitions which have changed (KIP-227), and partitions where nothing happens.
 @Suite struct KafkaFetchSessionTests {

@@ -2,7 +2,7 @@ import Essentials
 import NIOCore
 import Testing
 
-@testable import Node
+@testable import KafkaServer
 
 @Suite struct KafkaFramesTests {
     private var frames = KafkaFrames { key in key == 0 ? 1000 : 20 }

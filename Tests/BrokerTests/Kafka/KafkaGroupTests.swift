@@ -1,12 +1,10 @@
 import Coordination
+import DataProtos
 import Essentials
 import Groups
 import KafkaWire
 import NIOCore
-import Protocol
 import Testing
-
-@testable import Node
 
 /// Members and offsets of groups in Kafka's protocol, at real coordinators.
 @Suite(.timeLimit(.minutes(10))) struct KafkaGroupTests {

@@ -4,7 +4,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import Node
+@testable import NodeCore
 
 /// Requests with long lists get complete responses, and leave the event loop to other clients meanwhile (X4).
 @Suite(.timeLimit(.minutes(10))) struct KafkaLargeRequestTests {

@@ -4,8 +4,6 @@ import KafkaWire
 import NIOCore
 import Testing
 
-@testable import Node
-
 /// X7 and X8 in Kafka's protocol.
 @Suite(.timeLimit(.minutes(10))) struct KafkaRevocationTests {
     private typealias Connection = KafkaTestClient.Connection

@@ -3,8 +3,6 @@ import KafkaWire
 import NIOCore
 import NIOPosix
 
-@testable import Node
-
 /// A client that speaks Kafka's protocol, one request after the other.
 enum KafkaTestClient {
     struct Closed: Error {}

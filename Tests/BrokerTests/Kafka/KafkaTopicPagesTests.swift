@@ -3,7 +3,7 @@ import KafkaWire
 import Metadata
 import Testing
 
-@testable import Node
+@testable import KafkaServer
 
 @Suite struct KafkaTopicPagesTests {
     private typealias Request = Kafka.DescribeTopicPartitions.Request

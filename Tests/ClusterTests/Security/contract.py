@@ -26,7 +26,7 @@ def methods():
 
 
 def pages():
-    sources = "".join(file.read_text() for file in ROOT.glob("Sources/Node/**/*.swift"))
+    sources = "".join(file.read_text() for file in ROOT.glob("Sources/**/*.swift"))
     return sorted(set(re.findall(r'(?:page|register)\(\s*"(/[\w-]*)"', sources)))
 
 

@@ -1,0 +1,171 @@
+import ArgumentParser
+import CommandSupport
+import Essentials
+import Glibc
+import Millrace
+import NIOCore
+
+/// `millrace bench consume`: measures the throughput of one or more consumers that read a whole topic.
+struct BenchConsumeCommand: Benchmark {
+    /// The replica selection policy.
+    enum Selector: String, ExpressibleByArgument, CaseIterable {
+        case leader, preferred, adaptive
+
+        var selector: any ReplicaSelector {
+            switch self {
+            case .leader: .leader
+            case .preferred: .preferred
+            case .adaptive: .adaptive
+            }
+        }
+    }
+
+    static let configuration = CommandConfiguration(
+        commandName: "consume",
+        abstract: "Measure consumer throughput by reading a topic from the beginning.",
+        discussion: """
+            To compare replica selection policies, set --rack to a follower's rack and vary --read-from: leader \
+            always fetches from the leader, preferred follows the brokers' replica.selector setting, and adaptive \
+            also moves away from a slow replica. Use --slow-broker to simulate a slow broker.
+            """)
+
+    @Option(help: "The topic to read, for example one kept by `bench produce --keep-topic`.")
+    var topic: String
+
+    @Option(help: "Stop after this many records. By default, read to the end of the topic.")
+    var records: Int?
+
+    @Option(help: "Approximate size of each fetch, in bytes.")
+    var fetchBytes = 1 << 20
+
+    @Option(help: "Number of concurrent consumers. Each reads the whole topic.")
+    var consumers = 1
+
+    @Option(help: "The consumers' rack, matching the brokers' broker.rack.")
+    var rack: String?
+
+    @Option(
+        help: "The replica selection policy. Defaults to preferred if --rack is set.")
+    var readFrom: Selector?
+
+    @Option(
+        help: """
+            Pause this broker's process 90% of the time. The broker must be listed in --cluster-json.
+            """)
+    var slowBroker: Int32?
+
+    @OptionGroup var cluster: BenchClusterOptions
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard (1...1000).contains(consumers) else {
+            throw ValidationError("--consumers must be between 1 and 1000.")
+        }
+        guard slowBroker == nil || cluster.clusterJSON != nil else {
+            throw ValidationError("--slow-broker requires --cluster-json.")
+        }
+    }
+
+    func run() async throws { try await measure().print(output.output) }
+
+    func measure() async throws -> BenchReport {
+        let processes = try cluster.cluster()
+        let slowed = try slowBroker.flatMap { try processes?.pid(of: "broker", id: $0) }
+        return try await client.withClient { client in
+            let description = try await Admin(client: client).describeTopic(topic)
+            let usage = BenchUsage.Start(processes)
+            let start = SystemClock.now
+            let (reads, times) = try await Self.slowing(slowed) {
+                try await withThrowingTaskGroup(of: (Read, Duration).self) { group in
+                    for _ in 0..<consumers {
+                        group.addTask {
+                            (try await read(description, client), SystemClock.now - start)
+                        }
+                    }
+                    var reads: [Read] = []
+                    var times: [Duration] = []
+                    for try await (read, time) in group {
+                        reads.append(read)
+                        times.append(time)
+                    }
+                    return (reads, times)
+                }
+            }
+            let time = SystemClock.now - start
+            let used = usage.end()
+            let bytes = reads.reduce(0) { $0 + $1.bytes }
+            var report = BenchReport()
+            report.add("topic", "Topic", topic)
+            report.add("partitions", "Partitions", description.partitions.count)
+            report.add(Rate(records: reads.reduce(0) { $0 + $1.records }, bytes: bytes, time: time))
+            if consumers > 1 {
+                report.add("consumers", "Consumers", consumers)
+                report.add(
+                    "consumerSeconds", "Seconds per consumer",
+                    times.map { (Double($0.milliseconds) / 1000) })
+            }
+            report.add(used, bytes: bytes)
+            return report
+        }
+    }
+
+    private struct Read: Sendable {
+        var records = 0
+        var bytes = 0
+    }
+
+    private func read(_ description: TopicDescription, _ client: MillraceClient) async throws
+        -> Read
+    {
+        var configuration = ConsumerConfiguration()
+        configuration.stopsAtEnd = true
+        configuration.reset = .earliest
+        configuration.fetchBytes = fetchBytes
+        configuration.prefetchBytes = 2 * fetchBytes
+        configuration.rack = rack
+        configuration.replicaSelector = readFrom?.selector
+        let consumer = try Consumer(
+            client: client,
+            partitions: description.partitions.map {
+                ConsumerAssignment(topic: topic, partition: $0.partition)
+            }, configuration: configuration)
+        var read = Read()
+        let limit = records ?? .max
+        for try await records in consumer {
+            try records.forEach { record in
+                read.records += 1
+                read.bytes += record.value?.readableBytes ?? 0
+            }
+            if read.records >= limit { break }
+        }
+        await consumer.close()
+        return read
+    }
+
+    /// Runs `body` while the process `pid`, if given, is paused 90% of the time.
+    private static func slowing<Result: Sendable>(
+        _ pid: Int32?, _ body: () async throws -> Result
+    ) async throws -> Result {
+        guard let pid else { return try await body() }
+        let slowing = Task {
+            // Always resume the process, however this task ends.
+            defer { kill(pid, SIGCONT) }
+            while !Task.isCancelled {
+                kill(pid, SIGSTOP)
+                try? await Task.sleep(for: .milliseconds(90))
+                kill(pid, SIGCONT)
+                try? await Task.sleep(for: .milliseconds(10))
+            }
+        }
+        let result: Swift.Result<Result, any Error>
+        do {
+            result = .success(try await body())
+        } catch {
+            result = .failure(error)
+        }
+        slowing.cancel()
+        await slowing.value
+        return try result.get()
+    }
+}

@@ -1,0 +1,52 @@
+import Configuration
+import Controller
+import Essentials
+package import Logging
+package import Metadata
+package import NodeCore
+package import Replicas
+
+/// All that a broker may coordinate.
+package struct BrokerCoordinators: Sendable {
+    let environment: CoordinatorEnvironment
+    package let groups: Coordinators<CoordinatedGroups>
+    package let transactions: Coordinators<CoordinatedTransactions>
+    package let queues: Coordinators<CoordinatedQueues>
+    package let queueRegistry: QueueRegistry
+
+    /// - Parameter create: has the active controller make the internal topic with this name.
+    package init(
+        _ environment: CoordinatorEnvironment, metadata: BrokerMetadata, logger: Logger,
+        create: @escaping @Sendable (String) async throws -> Void
+    ) {
+        func make<State>() -> Coordinators<State> {
+            let topic = CoordinatorTopic(logger: logger) { [name = State.topic] in
+                try await create(name)
+            }
+            return Coordinators(environment, metadata: metadata, topic: topic)
+        }
+        self.environment = environment
+        groups = make()
+        transactions = make()
+        queues = make()
+        queueRegistry = QueueRegistry(environment)
+    }
+
+    /// Coordinates for whatever `replicas` lead from now on; on the control loop.
+    package func follow(_ replicas: ReplicaManager, markers: MarkerRoute) {
+        groups.follow(replicas) { CoordinatedGroups($0, in: environment) }
+        transactions.follow(replicas) {
+            CoordinatedTransactions($0, node: environment.node, route: markers)
+        }
+        queues.follow(replicas) {
+            CoordinatedQueues($0, partitions: markers.partitions, registry: queueRegistry)
+        }
+    }
+
+    /// Takes the newest metadata; on the control loop.
+    package func apply(image: MetadataImage, delta: MetadataDelta) {
+        let changed = environment.update(image, delta)
+        groups.apply(changed)
+        queues.apply(changed)
+    }
+}

@@ -1,0 +1,95 @@
+package import Essentials
+import HashTreeCollections
+import Metadata
+import NIOCore
+package import NodeCore
+import RPC
+package import SwiftProtobuf
+
+/// A method that any broker takes, and that the coordinator of a group or of a transactional id answers.
+package struct CoordinatorMethod<
+    State: CoordinatedState, Request: Message & Sendable, Response: Message & Sendable
+>: Sendable {
+    package let path: String
+    package let coordinators: Coordinators<State>
+    package let peers: BrokerPeers
+    /// Refuses what the caller may not do, and else returns the name that chooses the coordinator.
+    package let admit: @Sendable (Request, Caller) throws(Failure) -> String
+    /// Answers where this broker is the coordinator; on the caller's event loop.
+    package let here:
+        @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>) throws(Failure) ->
+            Void
+    /// How long a request asks to wait for something to happen; that does not count as time that it took.
+    package var maxWait: @Sendable (Request) -> Duration = { _ in .zero }
+    /// Removes from a response what the caller may not describe.
+    ///
+    /// This runs on the broker that the client has called, because the coordinator may see only that broker.
+    package var filter: @Sendable (inout Response, Caller) -> Void = { _, _ in }
+    package var maxRequestBytes = Router.partitionList
+
+    package init(path: String, coordinators: Coordinators<State>, peers: BrokerPeers, admit: @escaping @Sendable (Request, Caller) throws(Failure) -> String, here: @escaping @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>) throws(Failure) -> Void, maxWait: @escaping @Sendable (Request) -> Duration = { _ in .zero }, filter: @escaping @Sendable (inout Response, Caller) -> Void = { _, _ in }, maxRequestBytes: Int = Router.partitionList) {
+        self.path = path
+        self.coordinators = coordinators
+        self.peers = peers
+        self.admit = admit
+        self.here = here
+        self.maxWait = maxWait
+        self.filter = filter
+        self.maxRequestBytes = maxRequestBytes
+    }
+
+    /// Longer than a coordinator lets anybody wait.
+    private static var patience: Duration { .seconds(70) }
+
+    func filtered(by filter: @escaping @Sendable (inout Response, Caller) -> Void) -> Self {
+        var method = self
+        method.filter = filter
+        return method
+    }
+
+    /// On the caller's event loop.
+    package func callAsFunction(_ request: Request, _ whole: ServiceCall<Response>) {
+        let call: ServiceCall<Response> = whole.converting { response in
+            var response = response
+            filter(&response, whole.caller)
+            return response
+        }
+        do throws(Failure) {
+            coordinators.route(try admit(request, call.caller), call) { partition throws(Failure) in
+                try here(request, partition, call)
+            } elsewhere: { broker, call in
+                peers.send(
+                    request, to: broker, path, timeout: Self.patience, over: .fetches, for: call
+                ) { $0 }
+            }
+        } catch {
+            call.fail(error)
+        }
+    }
+}
+
+extension Coordinators {
+    /// Answers with what all coordinators have; with this broker's part alone if the call may not be passed on.
+    ///
+    /// - Parameters:
+    ///   - here: gives this broker's part.
+    ///   - items: takes another broker's out of its answer to the same request.
+    package func collect<Response: Message, Item: Sendable>(
+        _ path: String, _ request: some Message, by peers: BrokerPeers, _ call: ServiceCall<[Item]>,
+        here: @escaping @Sendable (State) -> [Item], items: @escaping @Sendable (Response) -> [Item]
+    ) {
+        guard call.mayBePassedOn else { return readLocal(call, here) }
+        let image = metadata.current
+        call.gather(Set(leaders).sorted { $0 ?? local < $1 ?? local }) { [self] leader, part in
+            if leader == local { return readLocal(part, here) }
+            guard let leader, let broker = image.brokers[leader] else {
+                return part.fail(
+                    Failure(
+                        .coordinatorNotAvailable,
+                        "a partition of \(State.topic) has no leader; try again when one of its brokers is back"
+                    ))
+            }
+            peers.send(request, to: broker, path, timeout: .seconds(10), for: part) { items($0) }
+        }
+    }
+}

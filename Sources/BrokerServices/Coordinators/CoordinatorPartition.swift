@@ -1,0 +1,296 @@
+import Essentials
+import Logging
+import NIOCore
+import NodeCore
+import Replicas
+
+/// Coordinates the groups, or the transactions, of one partition of an internal topic, while this broker leads it.
+///
+/// *away* → *loading*, when this broker begins to lead → *serving*, when all that is committed has been read.
+/// *serving* → *suspended*, when it is in doubt whether this broker still leads, and the other replicas do not confirm
+/// it either: another broker may coordinate the same ones already → *loading*, when there is no doubt any more.
+/// Any of them → *away*, when this broker leads no longer.
+package final class CoordinatorPartition<State: CoordinatedState>: PartitionListener, @unchecked Sendable {
+    // Sendable: the constants are, and all else is touched on `eventLoop` only.
+
+    private enum Phase {
+        case away
+        /// `changed`: the topics that were made, changed or deleted meanwhile.
+        case loading(State, changed: Set<TopicID>)
+        case serving(State)
+        case suspended(Replica)
+    }
+
+    /// A call, or a stream, that came before all was loaded.
+    private struct Waiting {
+        let until: MonotonicTime
+        /// By which it is withdrawn.
+        let ticket: UInt64?
+        let begin: (State) -> Void
+        let fail: (Failure) -> Void
+    }
+
+    private let eventLoop: any EventLoop
+    private let environment: CoordinatorEnvironment
+    private let onRemoved: @Sendable (CoordinatorPartition) -> Void
+    private let make: @Sendable (CoordinatorLog) -> State
+    private var phase = Phase.away
+    /// How many records could not be read while loading.
+    private var damage = 0
+    private var waiting: [Waiting] = []
+    /// The next `tick`, and when that is.
+    private var timer: (deadline: MonotonicTime, task: Scheduled<Void>)?
+    private var isLookScheduled = false
+
+    private static var maxWaiting: Int { 10_000 }
+    private static var patience: Duration { .seconds(5) }
+    private static var lookInterval: TimeAmount { .milliseconds(500) }
+
+    /// - Parameter onRemoved: called when the partition is not this broker's any more.
+    init(
+        on eventLoop: any EventLoop, in environment: CoordinatorEnvironment,
+        make: @escaping @Sendable (CoordinatorLog) -> State,
+        onRemoved: @escaping @Sendable (CoordinatorPartition) -> Void
+    ) {
+        self.eventLoop = eventLoop
+        self.environment = environment
+        self.make = make
+        self.onRemoved = onRemoved
+    }
+
+    // MARK: What others want, on any thread
+
+    /// Calls `begin` on the partition's event loop once this broker serves; what that throws is the call's answer.
+    func serve<Answer>(
+        _ call: ServiceCall<Answer>, _ begin: @escaping @Sendable (State) throws(Failure) -> Void
+    ) {
+        serve(ticket: nil, begin) { call.fail($0) }
+    }
+
+    /// The same for what is no call.
+    ///
+    /// - Parameter ticket: by which it can be withdrawn while it waits.
+    func serve(
+        ticket: UInt64?, _ begin: @escaping @Sendable (State) throws(Failure) -> Void,
+        fail: @escaping @Sendable (Failure) -> Void
+    ) {
+        eventLoop.runNow { [self] in
+            whenServing(
+                for: ticket,
+                { state in
+                    do throws(Failure) {
+                        try begin(state)
+                    } catch {
+                        fail(error)
+                    }
+                }, fail: fail)
+        }
+    }
+
+    /// Withdraws what waits with this ticket, and calls `body` if this broker serves.
+    func withdraw(_ ticket: UInt64, _ body: @escaping @Sendable (State) -> Void) {
+        eventLoop.runNow { [self] in
+            waiting.removeAll { $0.ticket == ticket }
+            guard case .serving(let state) = phase else { return }
+            body(state)
+            settle()
+        }
+    }
+
+    func topicsChanged(_ changed: Set<TopicID>) {
+        eventLoop.runNow { [self] in
+            switch phase {
+            case .away, .suspended: break
+            case .loading(let state, let earlier):
+                phase = .loading(state, changed: earlier.union(changed))
+            case .serving(let state):
+                state.topicsChanged(changed)
+                settle()
+            }
+        }
+    }
+
+    func settingsChanged() {
+        eventLoop.runNow { [self] in
+            guard case .serving(let state) = phase else { return }
+            state.settingsChanged()
+            settle()
+        }
+    }
+
+    private func whenServing(
+        for ticket: UInt64?, _ begin: @escaping (State) -> Void,
+        fail: @escaping (Failure) -> Void
+    ) {
+        if let state = trusted() {
+            begin(state)
+            return settle()
+        }
+        if case .suspended(let replica) = phase, !environment.isInDoubt { replica.feedAgain(self) }
+        if case .suspended = phase { return fail(unconfirmed) }
+        guard waiting.count < Self.maxWaiting else { return fail(stillLoading) }
+        waiting.append(
+            Waiting(until: now + Self.patience, ticket: ticket, begin: begin, fail: fail))
+        lookSoon()
+    }
+
+    // MARK: Leadership
+
+    func startedLeading(_ replica: Replica, epoch: LeaderEpoch, start: Offset) -> Offset {
+        let log = CoordinatorLog(of: replica, epoch: epoch)
+        log.afterStep = { [self] in settle() }
+        phase = .loading(make(log), changed: [])
+        damage = 0
+        return start
+    }
+
+    func committed(_ batches: CommittedBatches, epoch: LeaderEpoch) {
+        switch phase {
+        case .away, .suspended: break
+        case .loading(let state, _): replay(batches.bytes, into: state)
+        case .serving(let state): state.log.committed(to: batches.end)
+        }
+    }
+
+    private func replay(_ batches: ByteBuffer, into state: State) {
+        let new = CoordinatorBatch.decode(batches) { record throws(Failure) in
+            try state.replay(record)
+        }
+        if new.count > 0, damage == 0 {
+            state.log.replica.environment.logger.error(
+                "what a coordinator has stored can't be read in part, and is left out",
+                metadata: [
+                    "partition": "\(state.log.replica.name)", "reason": "\(new.firstReason)",
+                ])
+        }
+        damage += new.count
+    }
+
+    func loaded(epoch: LeaderEpoch) {
+        guard case .loading(let state, let changed) = phase else { return }
+        if damage > 0 {
+            state.log.replica.environment.logger.error(
+                "a coordinator was loaded without what can't be read",
+                metadata: ["partition": "\(state.log.replica.name)", "records": "\(damage)"])
+        }
+        phase = .serving(state)
+        state.loaded()
+        if !changed.isEmpty { state.topicsChanged(changed) }
+        let due = waiting
+        waiting = []
+        for work in due { whenServing(for: work.ticket, work.begin, fail: work.fail) }
+        settle()
+    }
+
+    func stoppedLeading(epoch: LeaderEpoch) { leave(for: .away, because: Self.notCoordinator) }
+
+    func removed() { onRemoved(self) }
+
+    private func leave(for next: Phase, because error: Failure) {
+        let last = phase
+        phase = next
+        timer?.task.cancel()
+        timer = nil
+        switch last {
+        case .away, .suspended: break
+        case .loading(let state, _), .serving(let state):
+            state.log.end(error)
+            state.end(error)
+        }
+        let waiting = waiting
+        self.waiting = []
+        for work in waiting { work.fail(error) }
+    }
+
+    /// The state, if it is served; in doubt it tells nothing before the other replicas have confirmed that this
+    /// broker leads.
+    private func trusted() -> State? {
+        guard case .serving(let state) = phase else { return nil }
+        guard environment.isInDoubt else { return state }
+        if state.log.oldestWait >= environment.proofTimeout {
+            leave(for: .suspended(state.log.replica), because: unconfirmed)
+            lookSoon()
+            return nil
+        }
+        state.log.prove()
+        return state
+    }
+
+    // MARK: Time
+
+    private var now: MonotonicTime {
+        MonotonicTime(nanoseconds: Int64(clamping: eventLoop.now.uptimeNanoseconds))
+    }
+
+    /// After each step: sees to it that time is looked at when something runs out.
+    private func settle() {
+        guard case .serving(let state) = phase else { return }
+        if state.log.needsLook || state.hasListeners { lookSoon() }
+        // A timer that rings too early does no harm.
+        guard let next = state.nextDeadline, timer.map({ next < $0.deadline }) ?? true else {
+            return
+        }
+        timer?.task.cancel()
+        let deadline = NIODeadline.uptimeNanoseconds(UInt64(clamping: next.nanoseconds))
+        timer = (
+            next,
+            eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [self] in
+                timer = nil
+                guard let state = trusted() else { return }
+                state.tick()
+                settle()
+            }
+        )
+    }
+
+    private func lookSoon() {
+        guard !isLookScheduled else { return }
+        isLookScheduled = true
+        eventLoop.assumeIsolated().scheduleTask(in: Self.lookInterval) { [self] in
+            isLookScheduled = false
+            look()
+        }
+    }
+
+    /// Looks at whatever waits, and whether this broker still leads; only while there is something to look at.
+    private func look() {
+        let now = now
+        let overdue = waiting.filter { $0.until <= now }
+        waiting.removeAll { $0.until <= now }
+        for work in overdue { work.fail(stillLoading) }
+        if !waiting.isEmpty { lookSoon() }
+        switch phase {
+        case .away, .loading: break
+        case .suspended(let replica):
+            lookSoon()
+            if !environment.isInDoubt { replica.feedAgain(self) }
+        case .serving:
+            guard let state = trusted() else { return }
+            state.log.look()
+            settle()
+        }
+    }
+
+    // MARK: Refusals
+
+    private static var notCoordinator: Failure {
+        Failure(
+            .notCoordinator,
+            "this broker does not coordinate \(State.subject) any more; ask which one does, and go there"
+        )
+    }
+
+    private var unconfirmed: Failure {
+        Failure(
+            .notCoordinator,
+            "neither a controller nor the other replicas confirm that this broker coordinates \(State.subject); ask "
+                + "another broker which one does, or try again in a moment")
+    }
+
+    private var stillLoading: Failure {
+        Failure(
+            .coordinatorLoadInProgress,
+            "this broker is about to coordinate \(State.subject), and still reads what is stored of it; try "
+                + "again in a moment")
+    }
+}

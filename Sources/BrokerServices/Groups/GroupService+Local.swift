@@ -1,0 +1,115 @@
+package import Coordination
+package import Essentials
+package import Groups
+import NIOCore
+package import NodeCore
+
+/// What this broker does for clients that find coordinators themselves: it serves the groups that it coordinates, and
+/// passes nothing on.
+extension GroupService {
+    /// The groups of one partition of `__consumer_offsets`.
+    package struct LocalGroups: Sendable {
+        package var number: Int32
+        package var summaries: Result<[GroupSummary], Failure>
+    }
+
+    /// Hands the call to the group's coordinator if that is here; else the caller hears who it is.
+    package func serveHere<Answer>(
+        _ operation: GroupOperation, _ group: String, _ call: ServiceCall<Answer>,
+        _ serve: @escaping (GroupPartition, ServiceCall<Answer>) -> Void
+    ) {
+        let search = ServiceCall<Coordinator>(
+            from: call.caller, on: call.eventLoop, deadline: call.deadline
+        ) { result in
+            switch result {
+            case .success(.here(let partition)): serve(partition, call)
+            case .success(.elsewhere(let broker)):
+                call.fail(Coordinators<CoordinatedGroups>.coordinated(by: broker))
+            case .failure(let error): call.fail(error)
+            }
+        }
+        call.whenCancelled { search.cancel() }
+        findCoordinator(for: GroupAccess(operation, group), search)
+    }
+
+    /// The same for several groups, whose answers come at once and in their order.
+    ///
+    /// - Parameter serve: is called with the place of each group in the list.
+    package func serveAllHere<Answer>(
+        _ operation: GroupOperation, _ groups: [String],
+        _ call: ServiceCall<[Result<Answer, Failure>]>,
+        _ serve: @escaping (Int, GroupPartition, ServiceCall<Answer>) -> Void
+    ) {
+        call.performParts(count: groups.count) { index, part in
+            self.serveHere(operation, groups[index], part) { partition, part in
+                serve(index, partition, part)
+            }
+        }
+    }
+
+    /// Serves a JoinGroup or SyncGroup request, which waits for the other members.
+    ///
+    /// Clients choose the rebalance timeout, which may be weeks. The rebalance may take that long, but the request does
+    /// not: the member is told to join again.
+    package func awaitRebalance(
+        of group: String, naming topics: @autoclosure () -> [String],
+        _ call: ServiceCall<GroupAnswer>, _ input: @escaping @Sendable (CallNumber) -> GroupInput
+    ) {
+        do throws(Failure) {
+            try authorize(classicTopics: topics(), in: group, of: call.caller)
+        } catch {
+            return call.fail(error)
+        }
+        // Longer than the default of max.poll.interval.ms, which is the rebalance timeout of most clients.
+        let timer = call.eventLoop.scheduleTask(in: TimeAmount(Duration.maxRequestWait * 2)) {
+            call.abort(
+                Failure(.rebalanceInProgress, "the group is still rebalancing; join again"))
+        }
+        let part: ServiceCall<GroupAnswer> = call.part { result in
+            timer.cancel()
+            call.complete(result)
+        }
+        call.whenCancelled {
+            timer.cancel()
+            part.cancel()
+        }
+        serveHere(.participate, group, part) { partition, part in partition.perform(part, input) }
+    }
+
+    /// Serves a heartbeat of KIP-848.
+    package func heartbeat(_ member: MemberHeartbeat, _ call: ServiceCall<GroupAnswer>) {
+        serveHere(.participate, member.group, call) { [self] partition, call in
+            partition.serve(call) { [self] groups throws(Failure) in
+                try authorize(member, at: groups.coordinator, of: call.caller)
+                try groups.perform(call) { .heartbeat(member, $0) }
+            }
+        }
+    }
+
+    /// Answers with the groups that this broker coordinates.
+    package func listLocal(_ call: ServiceCall<[LocalGroups]>) {
+        let numbers = leaders.enumerated().filter { $0.element == local }.map { Int32($0.offset) }
+        let parts = ServiceCall<[Result<[GroupSummary], Failure>]>(
+            from: call.caller, on: call.eventLoop, deadline: call.deadline
+        ) { result in
+            call.complete(
+                result.map { answers in
+                    zip(numbers, answers).map { LocalGroups(number: $0, summaries: $1) }
+                })
+        }
+        let gathering = Gathering(count: numbers.count, for: parts)
+        for (index, number) in numbers.enumerated() {
+            let part = ServiceCall<[GroupSummary]>(
+                from: call.caller, on: call.eventLoop, deadline: call.deadline
+            ) { gathering.take($0, at: index) }
+            if let partition = coordinators[number] {
+                partition.read(part) { $0.summaries }
+            } else {
+                part.fail(
+                    Failure(
+                        .coordinatorLoadInProgress,
+                        "this broker is about to coordinate some groups; try again in a moment"))
+            }
+        }
+    }
+}

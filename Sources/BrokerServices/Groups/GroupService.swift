@@ -1,0 +1,137 @@
+import Access
+import Configuration
+package import Essentials
+package import Groups
+import HashTreeCollections
+package import Metadata
+package import NodeCore
+
+/// What this broker does for consumer groups.
+package final class GroupService: Sendable {
+    package typealias Coordinator = Coordinators<CoordinatedGroups>.Place
+
+    package let coordinators: Coordinators<CoordinatedGroups>
+    private let authorizer: Authorizer
+    /// The streams of members that clients have opened to this broker.
+    package let memberStreams = OpenStreams()
+
+    package init(coordinators: Coordinators<CoordinatedGroups>, authorizer: Authorizer = Authorizer()) {
+        self.coordinators = coordinators
+        self.authorizer = authorizer
+    }
+
+    package var local: NodeID { coordinators.local }
+    package var metadata: BrokerMetadata { coordinators.metadata }
+    /// Who leads each partition of `__consumer_offsets`, by number; `nil` where nobody does.
+    package var leaders: [NodeID?] { coordinators.leaders }
+
+    /// Authorizes a request, and responds with the group's coordinator; on the caller's event loop.
+    package func findCoordinator(for access: GroupAccess, _ call: ServiceCall<Coordinator>) {
+        do throws(Failure) {
+            try authorize(access, of: call.caller)
+            coordinators.find(access.group, call)
+        } catch {
+            call.fail(error)
+        }
+    }
+
+    // MARK: Authorization
+
+    package func authorize(_ access: GroupAccess, of caller: Caller) throws(Failure) {
+        try authorizer.require(access, in: metadata.current, of: caller)
+    }
+
+    /// Authorizes one topic of a request that reports errors per topic, and returns its id.
+    package func topic(
+        _ reference: TopicReference, in image: MetadataImage, for operation: GroupOperation,
+        of caller: Caller
+    ) -> Result<TopicID, Failure> {
+        authorizer.topic(reference, in: image, for: operation, of: caller).map(\.id)
+    }
+
+    /// Checks the topics in the opaque data of the classic protocol, which is parsed only if authorization is on.
+    func authorize(
+        classicTopics topics: @autoclosure () -> [String], in group: String, of caller: Caller
+    ) throws(Failure) {
+        guard authorizer.mode != .off else { return }
+        try authorize(GroupAccess(.participate, group, topics: topics()), of: caller)
+    }
+
+    /// Checks a heartbeat against the member's whole subscription, of which it carries only the changes.
+    func authorize(
+        _ heartbeat: MemberHeartbeat, at coordinator: GroupCoordinator, of caller: Caller
+    ) throws(Failure) {
+        // A member may always leave.
+        guard authorizer.mode != .off, heartbeat.epoch >= MemberHeartbeat.joining else { return }
+        let subscription = coordinator.subscription(after: heartbeat)
+        for topic in subscription.topics {
+            try authorizer.require(
+                GroupOperation.participate.onTopics, .topic(topic),
+                isNamed: heartbeat.topics != nil, of: caller)
+        }
+        guard !subscription.pattern.isEmpty else { return }
+        try authorizer.require(
+            .subscription(pattern: subscription.pattern), isNamed: true, of: caller)
+    }
+
+    /// Checks the topics of an assignment, before a member's stream delivers it.
+    ///
+    /// From then on the stream depends on these topics. It no longer depends on the subscription that it was opened
+    /// with, which the member may change through any other broker.
+    package func authorize(
+        _ operation: GroupOperation, assigned topics: [String], in group: String, of caller: Caller
+    ) throws(Failure) {
+        guard authorizer.mode != .off else { return }
+        let grants = caller.grants as? Grants
+        // A revocation that the periodic check has not seen yet must not be forgotten.
+        if let denial = grants?.revocation(isResponding: false), denial.status == .permissionDenied
+        {
+            throw denial
+        }
+        grants?.removeAll()
+        try authorize(GroupAccess(operation, group), of: caller)
+        for topic in Set(topics).sorted() {
+            // A member that loses the permission to read must not keep the partitions from others.
+            let reads = authorizer.allows(.read, .topic(topic), to: caller)
+            try authorizer.require(
+                reads ? .read : operation.onTopics, .topic(topic), isNamed: false, of: caller)
+        }
+    }
+
+    /// Checks that the caller may learn of topics that other members use, where they cannot be left out.
+    package func authorize(disclosureOf topics: @autoclosure () -> [String], to caller: Caller)
+        throws(Failure)
+    {
+        guard authorizer.mode != .off else { return }
+        for topic in Set(topics()).sorted() {
+            try authorizer.require(
+                .describe, .topic(topic), isNamed: false, of: caller.withoutGrants)
+        }
+    }
+
+    /// Describes a group for Kafka's protocol; returns `nil` if it does not exist.
+    ///
+    /// As in Kafka, a group of KIP-848 is described only if all its topics may be, and the data of a classic group
+    /// is opaque.
+    package func describe(_ group: String, at coordinator: GroupCoordinator, for caller: Caller)
+        throws(Failure) -> GroupDescription?
+    {
+        let description = coordinator.describe(group)
+        guard let description, description.summary.protocol == .consumer else { return description }
+        let image = metadata.current
+        try authorize(
+            disclosureOf: description.members.flatMap { member -> [String] in
+                let ids = Set((member.assigned + member.target).map(\.topic))
+                return member.topics + ids.compactMap { image.topics[$0]?.name }
+            }, to: caller)
+        return description
+    }
+
+    package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+
+    /// Whether a list of groups tells the caller of this one.
+    package func isListed(_ group: String, for caller: Caller) -> Bool {
+        authorizer.allows(.describe, .cluster, to: caller)
+            || authorizer.allows(.describe, .group(group), to: caller)
+    }
+}

@@ -1,0 +1,49 @@
+package import Access
+package import Essentials
+package import Metadata
+import NIOCore
+package import NodeCore
+package import Replicas
+
+/// Asks which offset a position in a partition stands for.
+package struct OffsetRequest: PartitionRequest {
+    package static let isRefusedWhenFenced = true
+    package static let operation = AccessOperation.describe
+
+    package var partition: PartitionName
+    package var query: OffsetQuery
+    /// The leader epoch that the caller knows.
+    package var currentLeaderEpoch: LeaderEpoch?
+    package var isolation = ReadIsolation.uncommitted
+
+    package init(partition: PartitionName, query: OffsetQuery, currentLeaderEpoch: LeaderEpoch? = nil, isolation: ReadIsolation = ReadIsolation.uncommitted) {
+        self.partition = partition
+        self.query = query
+        self.currentLeaderEpoch = currentLeaderEpoch
+        self.isolation = isolation
+    }
+
+    package func serve(
+        on replica: Replica, in service: PartitionService, _ call: ServiceCall<OffsetOutcome>
+    ) {
+        let offsets = ReplicaOffsets(
+            of: replica, query, currentLeaderEpoch: currentLeaderEpoch, isolation: isolation
+        ) { result in
+            call.complete(
+                result.map { outcome in
+                    var outcome = outcome
+                    outcome.unconfirmedMilliseconds = service.standing().unconfirmedMilliseconds
+                    return outcome
+                })
+        }
+        call.whenCancelled { replica.eventLoop.runNow { offsets.cancel() } }
+        replica.eventLoop.runNow { offsets.start() }
+    }
+
+    package func pass(
+        to leader: BrokerRegistration, by peers: any LeaderPeers,
+        _ call: ServiceCall<OffsetOutcome>
+    ) {
+        peers.findOffset(self, at: leader, call)
+    }
+}

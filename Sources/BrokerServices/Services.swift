@@ -1,0 +1,27 @@
+package import NodeCore
+package import Replicas
+
+/// Everything that a broker does for those who connect to it; each door gets all of it.
+package struct Services: Sendable {
+    package var metadata: MetadataService
+    package var partitions: PartitionService
+    package var cluster: ClusterService
+    package var logDirs: LogDirsService
+    package var replicaFetches: ReplicaFetchService
+    package var groups: GroupService
+    package var transactions: TransactionService
+    package var markers: MarkerRoute
+    package var queues: ShareGroupService
+
+    package init(metadata: MetadataService, partitions: PartitionService, cluster: ClusterService, logDirs: LogDirsService, replicaFetches: ReplicaFetchService, groups: GroupService, transactions: TransactionService, markers: MarkerRoute, queues: ShareGroupService) {
+        self.metadata = metadata
+        self.partitions = partitions
+        self.cluster = cluster
+        self.logDirs = logDirs
+        self.replicaFetches = replicaFetches
+        self.groups = groups
+        self.transactions = transactions
+        self.markers = markers
+        self.queues = queues
+    }
+}

@@ -1,0 +1,319 @@
+package import Coordination
+package import Essentials
+import HashTreeCollections
+import Logging
+import Metadata
+import NIOCore
+import NodeCore
+import Queues
+import Records
+import Replicas
+
+/// The share groups of one partition of `__share_group_state` during one leader epoch: steps their coordinator, reads the
+/// records that it asks for, and writes its dead letters.
+package final class CoordinatedQueues: CoordinatedState {
+    package static let topic = InternalTopics.shareGroupState
+    package static let subject = "the share group"
+
+    package let log: CoordinatorLog
+    private(set) var coordinator: QueueCoordinator
+    private let partitions: PartitionService
+    private let registry: QueueRegistry
+    private let calls = CoordinatorCalls<Acquired>()
+    private var isSettleScheduled = false
+    private var isPublishScheduled = false
+    /// The metadata by which it is seen which topics have grown.
+    private var known: MetadataImage
+
+    /// After a read or a write has failed.
+    private static let pause = Duration.milliseconds(100)
+    private static let publishInterval = Duration.seconds(2)
+
+    init(_ log: CoordinatorLog, partitions: PartitionService, registry: QueueRegistry) {
+        self.registry = registry
+        self.log = log
+        self.partitions = partitions
+        coordinator = QueueCoordinator(quota: log.limits.shareGroups)
+        known = partitions.metadata.current
+        log.collect = { [self] in coordinator.takeRecords() }
+    }
+
+    private var image: MetadataImage { partitions.metadata.current }
+
+    package func replay(_ record: StoredRecord) throws(Failure) { try coordinator.replay(record) }
+
+    package func loaded() {
+        step { $0.loaded(at: log.time) }
+        updateLimits()
+        step { [deleted = image.deletedTopics] in $0.forgetTopics(where: deleted.contains) }
+    }
+
+    package var nextDeadline: MonotonicTime? { coordinator.nextDeadline }
+    package func tick() { step { $0.tick(at: log.time) } }
+
+    package func end(_ error: Failure) {
+        coordinator.close()
+        registry.remove(ObjectIdentifier(self))
+        calls.end(error)
+    }
+
+    package func topicsChanged(_ changed: Set<TopicID>) {
+        let (old, deleted) = (known, image.deletedTopics)
+        for id in changed { known.topics[id] = image.topics[id] }
+        for id in changed.sorted() {
+            guard let before = old.topics[id]?.partitions.count,
+                let count = known.topics[id]?.partitions.count,
+                before < count
+            else { continue }
+            step {
+                $0.begin(
+                    (before..<count).map { TopicPartition(topic: id, partition: Int32($0)) })
+            }
+        }
+        guard changed.contains(where: deleted.contains) else { return }
+        step { $0.forgetTopics(where: deleted.contains) }
+    }
+
+    // MARK: Calls
+
+    /// - Throws: why nothing new is begun at the moment.
+    func acquire(_ request: Acquisition, in group: String, _ call: ServiceCall<Acquired>)
+        throws(Failure)
+    {
+        try log.checkWritable()
+        let number = try calls.add(call)
+        step { $0.acquire(request, in: group, by: call.caller.principal, number, at: log.time) }
+        let (loop, queues) = (
+            log.replica.eventLoop, NIOLoopBound(self, eventLoop: log.replica.eventLoop)
+        )
+        call.whenCancelled {
+            loop.runNow {
+                guard !queues.value.log.hasEnded else { return }
+                queues.value.step { $0.cancel(number, in: group) }
+            }
+        }
+    }
+
+    /// Answers with what `body` makes of the groups, once that is committed.
+    ///
+    /// - Throws: why nothing new is begun at the moment.
+    func change<Answer>(
+        _ call: ServiceCall<Answer>,
+        _ body: (inout QueueCoordinator, Moment) throws(Failure) -> Answer
+    ) throws(Failure) {
+        try log.checkWritable()
+        log.answer(call) { () throws(Failure) in
+            defer { step { _ in } }
+            return try body(&coordinator, log.time)
+        }
+    }
+
+    private func step(_ body: (inout QueueCoordinator) -> Void) {
+        body(&coordinator)
+        if !isSettleScheduled {
+            isSettleScheduled = true
+            log.after(.zero) { [self] in settle() }
+        }
+        if coordinator.hasChanged { log.writeSoon() }
+    }
+
+    /// Once for all that has happened in a turn of the event loop.
+    private func settle() {
+        isSettleScheduled = false
+        updateLimits()
+        publishSoon()
+        let output = coordinator.settle(at: log.time)
+        if coordinator.hasChanged { log.writeSoon() }
+        calls.tell(output.answers, after: log)
+        if !output.deadLetters.isEmpty {
+            log.hold { [self] in
+                for letter in output.deadLetters { bury(letter) }
+            } giveUp: { _ in
+            }
+        }
+        for read in output.reads { begin(read) }
+    }
+
+    // MARK: Limits and status
+
+    private func updateLimits() {
+        let image = image
+        let level = image.features[MetadataFeatures.metadataVersion] ?? 0
+        let hasRoom = registry.account(
+            coordinator.unfinishedCount, of: ObjectIdentifier(self), image: image)
+        coordinator.allow(pages: level >= MetadataFeatures.shareGroupPages, growth: hasRoom)
+    }
+
+    func status(of group: String) -> QueueStatus {
+        QueueStatus(of: group, in: coordinator, image: image, at: log.time)
+    }
+
+    private func publishSoon() {
+        guard !isPublishScheduled else { return }
+        isPublishScheduled = true
+        log.after(Self.publishInterval) { [self] in
+            isPublishScheduled = false
+            updateLimits()
+            let statuses = coordinator.queues.keys.map(status(of:))
+            registry.publish(statuses, of: ObjectIdentifier(self))
+            // These statuses change with time and with the limits, also without a step.
+            if coordinator.unfinishedCount > 0 || statuses.contains(where: { !$0.blocked.isEmpty })
+            {
+                publishSoon()
+            }
+        }
+    }
+
+    // MARK: Reading
+
+    private func name(of id: TopicPartition) -> PartitionName? {
+        image.topics[id.topic].map { PartitionName(topic: $0.name, partition: id.partition) }
+    }
+
+    private func begin(_ read: QueueRead) {
+        guard let name = name(of: read.partition) else { return retry(read, after: .nothing) }
+        guard read.kind != .bounds else { return findBounds(of: name, for: read) }
+        let request = FetchRecordsRequest(
+            partition: name, offset: read.offset, maxBytes: read.maxBytes,
+            maxWait: .seconds(read.kind == .ahead ? 10 : 1), isolation: .committed)
+        partitions.perform(
+            request,
+            log.call { [self] result in
+                switch result {
+                case .success(let outcome): unpack(outcome, for: read)
+                case .failure(let error) where error.code == .offsetOutOfRange:
+                    findBounds(of: name, for: read)
+                case .failure(let error): retry(read, after: .failed(reason: error.message))
+                }
+            })
+    }
+
+    private func findBounds(of name: PartitionName, for read: QueueRead) {
+        partitions.performAll(
+            [OffsetQuery.earliest, .latest].map {
+                OffsetRequest(partition: name, query: $0, isolation: .committed)
+            },
+            log.call { [self] result in
+                // A leader that no controller confirms may have been replaced, and lack the newest records.
+                let offsets = ((try? result.get()) ?? []).compactMap { try? $0.get() }
+                    .filter { $0.unconfirmedMilliseconds == 0 }.compactMap(\.offset)
+                guard offsets.count == 2 else {
+                    return retry(
+                        read, after: .failed(reason: "no confirmed leader reports its offsets"))
+                }
+                take(.bounds(start: offsets[0], end: max(offsets[0], offsets[1])), of: read)
+            })
+    }
+
+    private func unpack(_ fetched: FetchOutcome, for read: QueueRead) {
+        guard fetched.batches.readableBytes > 0 else {
+            let empty = QueueRead.Outcome.failed(
+                reason: "its leader has no record at offset \(read.offset)")
+            return retry(read, after: read.kind == .ahead ? .nothing : empty)
+        }
+        let unpacked: ServiceCall<QueueRead.Outcome> = log.call { [self] result in
+            switch result {
+            case .success(let outcome):
+                take(outcome, of: read)
+            case .failure(let error):
+                log.replica.environment.logger.error(
+                    "a share group can't read on",
+                    metadata: ["group": "\(read.group)", "error": "\(error)"])
+                log.after(.seconds(10)) { [self] in take(.failed(reason: error.message), of: read) }
+            }
+        }
+        log.replica.environment.workers.perform(
+            for: ObjectIdentifier(self), maxBytes: Compression.maxDecompressedBytes,
+            on: log.replica.eventLoop
+        ) {
+            Result { () throws(Failure) in try QueueRead.Outcome(fetched, for: read) }
+        } then: { result in
+            unpacked.complete(result ?? .success(.nothing))
+        }
+    }
+
+    private func retry(_ read: QueueRead, after outcome: QueueRead.Outcome) {
+        log.after(Self.pause) { [self] in take(outcome, of: read) }
+    }
+
+    private func take(_ outcome: QueueRead.Outcome, of read: QueueRead) {
+        // Partitions are asked for by name, which another topic may have by now.
+        let isMeant = image.topics[read.partition.topic] != nil
+        step { $0.take(isMeant ? outcome : .nothing, of: read, at: log.time) }
+    }
+
+    // MARK: Dead letters
+
+    /// - Parameter isWhole: if not, it has nothing of the record but where that is.
+    private func bury(_ letter: DeadLetter, isWhole: Bool = true) {
+        let written: ServiceCall<ProduceOutcome> = log.call { [self] result in
+            guard case .failure(let error) = result else {
+                return step { $0.buried(letter, isWritten: true) }
+            }
+            if isWhole, error.code == .messageTooLarge || error.code == .recordListTooLarge {
+                return bury(letter, isWhole: false)
+            }
+            log.replica.environment.logger.warning(
+                "a dead letter can't be written, trying again",
+                metadata: [
+                    "group": "\(letter.group)", "topic": "\(letter.topic)", "error": "\(error)",
+                ])
+            step { $0.failedToWrite(letter, reason: error.message, at: log.time) }
+            log.after(.seconds(error.isRetriable ? 2 : 30)) { [self] in
+                step { $0.buried(letter, isWritten: false) }
+            }
+        }
+        let count = image.topic(named: letter.topic)?.partitions.count ?? 1
+        let facts =
+            [
+                ("group", letter.group), ("topic", name(of: letter.partition)?.topic ?? ""),
+                ("partition", "\(letter.partition.partition)"),
+                ("offset", "\(letter.record.offset)"),
+                ("deliveries", "\(letter.deliveries)"), ("reason", letter.reason),
+            ] + (isWhole ? [] : [("left-out", "the record is too large for this topic")])
+        let record = letter.record
+        var batch = RecordBatchBuilder()
+        batch.append(
+            key: isWhole ? record.key : nil, value: isWhole ? record.value : ByteBuffer(),
+            headers: (isWhole ? record.headers : [])
+                + facts.map {
+                    RecordHeader(name: "dead-letter-\($0)", value: ByteBuffer(string: $1))
+                },
+            timestamp: log.time.wallClock)
+        let target = PartitionName(
+            topic: letter.topic, partition: letter.partition.partition % Int32(max(1, count)))
+        partitions.perform(ProduceRequest(partition: target, batches: batch.finish()), written)
+    }
+}
+
+extension QueueRead.Outcome {
+    /// The first records from `offset` on, each with bytes of its own, so that one that stays does not keep its batch.
+    fileprivate init(_ fetched: FetchOutcome, for read: QueueRead) throws(Failure) {
+        let offset = read.offset
+        func copy(_ bytes: ByteBuffer?) -> ByteBuffer? {
+            bytes.map { ByteBuffer(bytes: $0.readableBytesView) }
+        }
+        var reader = RecordReader(fetched.batches, leavingOut: fetched.abortedRecords)
+        var records: [Record] = []
+        var bytes = 0
+        do throws(RecordError) {
+            while var record = try reader.next() {
+                guard record.offset >= offset else { continue }
+                guard records.count < 2_000, bytes < 2 * read.maxBytes else {
+                    self = .records(records, end: record.offset)
+                    return
+                }
+                (record.key, record.value) = (copy(record.key), copy(record.value))
+                record.headers = record.headers.map {
+                    RecordHeader(name: $0.name, value: copy($0.value))
+                }
+                records.append(record)
+                bytes += record.size
+            }
+        } catch {
+            throw Failure(
+                .corruptMessage, "the records from offset \(offset) on can't be read: \(error)")
+        }
+        self = .records(records, end: reader.nextOffset ?? offset)
+    }
+}

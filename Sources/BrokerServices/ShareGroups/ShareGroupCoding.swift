@@ -1,0 +1,119 @@
+import Access
+import Coordination
+import DataProtos
+import Essentials
+import HashTreeCollections
+import Metadata
+import NodeCore
+import Queues
+import SwiftProtobuf
+
+extension Verdict {
+    init(_ wire: WireRecordVerdict) throws(Failure) {
+        switch wire.verdict {
+        case .accept: self = .accept
+        case .renew: self = .renew
+        case .reject: self = .reject(reason: wire.reason)
+        case .release:
+            self = .release(
+                after: wire.hasDelayMs ? .milliseconds(max(0, wire.delayMs)) : nil,
+                reason: wire.reason)
+        case .unspecified, .UNRECOGNIZED:
+            throw Failure(
+                .invalidRequest,
+                "`type` must be ACKNOWLEDGE_TYPE_ACCEPT, _RELEASE, _REJECT or _RENEW")
+        }
+    }
+}
+
+extension QueueSettings {
+    /// Takes the settings that are given.
+    mutating func take(_ wire: WireQueueSettings) {
+        if wire.start != .unspecified { startsAtEnd = wire.start == .latest }
+        if wire.hasLockMs { lockDuration = .milliseconds(wire.lockMs) }
+        if wire.hasMaxDeliveries { maxDeliveries = wire.maxDeliveries }
+        if wire.hasDeadLetterTopic { deadLetterTopic = wire.deadLetterTopic }
+        if wire.hasOrderByKey { isOrderedByKey = wire.orderByKey }
+        if wire.hasBackoffMs { backoff = .milliseconds(wire.backoffMs) }
+    }
+}
+
+extension WireQueueSettings {
+    fileprivate static let hiddenTopic = "(hidden)"
+
+    /// Hides a dead-letter topic that the caller may not describe; an empty name would say that there is none.
+    mutating func filter(by visibility: Visibility) {
+        guard !deadLetterTopic.isEmpty, !visibility.includes(.topic(deadLetterTopic)) else {
+            return
+        }
+        deadLetterTopic = Self.hiddenTopic
+    }
+
+    init(_ settings: QueueSettings) {
+        self.init()
+        start = settings.startsAtEnd.map { $0 ? .latest : .earliest } ?? .unspecified
+        lockMs = Int32(clamping: settings.lockDuration.milliseconds)
+        maxDeliveries = settings.maxDeliveries
+        deadLetterTopic = settings.deadLetterTopic
+        orderByKey = settings.isOrderedByKey
+        backoffMs = Int32(clamping: settings.backoff.milliseconds)
+    }
+}
+
+extension WireAcquireResponse {
+    init(_ acquired: Acquired, in image: MetadataImage) {
+        self.init()
+        lockMs = Int32(clamping: acquired.lockDuration.milliseconds)
+        records = acquired.deliveries.map { delivery in
+            .with {
+                $0.topic = image.topics[delivery.partition.topic]?.name ?? ""
+                $0.partition = delivery.partition.partition
+                $0.record = WireRecord(delivery.record)
+                $0.deliveryCount = delivery.count
+            }
+        }
+    }
+}
+
+extension WireQueueDescription {
+    /// Leaves out the topics that the caller may not describe.
+    mutating func filter(by visibility: Visibility) {
+        partitions = visibility.filter(partitions) { .topic($0.topic) }
+        blocked = visibility.filter(blocked) { .topic($0.topic) }
+        settings.filter(by: visibility)
+        // The details of this failure name the dead-letter topic, which may also be an earlier one.
+        guard
+            !visibility.includes(.cluster)
+                || settings.deadLetterTopic == WireQueueSettings.hiddenTopic
+        else { return }
+        for index in blocked.indices
+        where blocked[index].reason == QueueStatus.Reason.deadLetterFailure.rawValue {
+            blocked[index].message =
+                "dead letters cannot be written; ask an operator to run `millrace cluster health`"
+        }
+    }
+
+    /// Without its partitions.
+    init(_ queue: Queue, named name: String) {
+        self.init()
+        (group, settings, workers) = (name, WireQueueSettings(queue.settings), queue.workers)
+    }
+}
+
+extension WireQueuePartitionDescription {
+    init(_ state: QueuePartition, _ name: PartitionName, at time: Moment) {
+        self.init()
+        (topic, partition) = (name.topic, name.partition)
+        (startOffset, nextOffset) = (state.start.rawValue, state.next.rawValue)
+        unfinished = Int32(clamping: state.unfinishedCount)
+        delayed = Int32(clamping: state.delayedCount(wallClock: time.wallClock))
+        behindKey = Int32(clamping: state.behindKeyCount)
+        (givenUp, missed) = (state.givenUp, state.missed)
+        held = state.held.map { run in
+            .with {
+                ($0.offset, $0.count) = (run.offset.rawValue, Int32(clamping: run.count))
+                ($0.worker, $0.since, $0.deliveryCount) = (run.worker, run.since, run.deliveries)
+            }
+        }
+    }
+}

@@ -1,0 +1,263 @@
+import Access
+import Coordination
+package import DataProtos
+package import Essentials
+import HashTreeCollections
+package import Metadata
+import NIOCore
+package import NodeCore
+import Queues
+import RPC
+package import SwiftProtobuf
+
+/// The operations on share groups, for both protocols: each is authorized, validated and served at the group's coordinator.
+///
+/// Requests and responses are the messages of `millrace.v1.Queues`, because any broker forwards them in that form.
+package struct ShareGroupService: Sendable {
+    package typealias Method<Request: Message & Sendable, Response: Message & Sendable> = CoordinatorMethod<
+        CoordinatedQueues, Request, Response
+    >
+
+    /// The most partitions, acknowledgements or offsets in one request.
+    package static let maxCount = 10_000
+
+    package let coordinators: Coordinators<CoordinatedQueues>
+    package let peers: BrokerPeers
+    package let authorizer: Authorizer
+
+    package init(coordinators: Coordinators<CoordinatedQueues>, peers: BrokerPeers, authorizer: Authorizer) {
+        self.coordinators = coordinators
+        self.peers = peers
+        self.authorizer = authorizer
+    }
+
+    package var image: MetadataImage { coordinators.metadata.current }
+
+    package func authorize(_ access: GroupAccess, of caller: Caller) throws(Failure) {
+        try authorizer.require(access, in: image, of: caller)
+    }
+
+    /// Looks up a topic whose records a worker wants to acquire or acknowledge.
+    package func topic(_ id: TopicID, in image: MetadataImage, for caller: Caller)
+        -> Result<TopicImage, Failure>
+    {
+        // Without an id, the reference would be to the topic with the empty name.
+        guard id != .zero else {
+            return .failure(Failure(.unknownTopicID, "the topic id is missing"))
+        }
+        return authorizer.topic(
+            TopicReference(id: id), in: image, for: GroupOperation.consume, of: caller)
+    }
+
+    package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+
+    /// Returns an operation that authorizes a request, and then serves it at the group's coordinator.
+    ///
+    /// - Parameter needs: the group, what the caller does with it, and the topics that it reads.
+    private func method<Request, Response>(
+        _ name: String,
+        needs: @escaping @Sendable (Request) -> (group: String, GroupOperation, topics: [String]),
+        also check: @escaping @Sendable (Request, Caller) throws(Failure) -> Void = { _, _ in },
+        _ serve:
+            @escaping @Sendable (Request, CoordinatedQueues, ServiceCall<Response>) throws(Failure)
+            -> Void
+    ) -> Method<Request, Response> {
+        Method(path: MethodPath.queues + name, coordinators: coordinators, peers: peers) {
+            request, caller throws(Failure) in
+            let (group, operation, topics) = needs(request)
+            try Self.check(count: topics.count)
+            try authorize(GroupAccess(operation, group, topics: topics), of: caller)
+            try check(request, caller)
+            return group
+        } here: { request, partition, call in
+            partition.serve(call) { queues throws(Failure) in try serve(request, queues, call) }
+        }
+    }
+
+    private static func check(count: Int) throws(Failure) {
+        guard count <= maxCount else {
+            throw Failure(
+                .invalidRequest,
+                "a call names at most \(maxCount) partitions or records; make several")
+        }
+    }
+
+    private func partition(_ number: Int32, of topic: String, in image: MetadataImage)
+        throws(Failure) -> TopicPartition
+    {
+        guard let found = image.topic(named: topic) else {
+            throw PartitionService.unknownTopic(topic)
+        }
+        guard found.partitions[checked: number] != nil else {
+            throw Failure(.unknownTopicOrPartition, "topic '\(topic)' has no partition \(number)")
+        }
+        return TopicPartition(topic: found.id, partition: number)
+    }
+
+    // MARK: Workers
+
+    package static func maxWait(of request: WireAcquireRequest) -> Duration {
+        .milliseconds(request.hasMaxWaitMs ? min(max(0, request.maxWaitMs), 60_000) : 5_000)
+    }
+
+    package var acquire: Method<WireAcquireRequest, WireAcquireResponse> {
+        method("Acquire", needs: { ($0.group, .consume, $0.topics + $0.partitions.map(\.topic)) }) {
+            request, queues, call throws(Failure) in
+            let image = image
+            var wanted = Set(
+                try request.partitions.map { name throws(Failure) in
+                    try partition(name.partition, of: name.topic, in: image)
+                })
+            for topic in Set(request.topics) {
+                guard let found = image.topic(named: topic) else {
+                    throw PartitionService.unknownTopic(topic)
+                }
+                wanted.formUnion(
+                    found.partitions.indices.map {
+                        TopicPartition(topic: found.id, partition: Int32($0))
+                    })
+                try Self.check(count: wanted.count)
+            }
+            guard !wanted.isEmpty else { throw Failure(.invalidRequest, "name at least one topic") }
+            var acquisition = Acquisition(worker: request.worker, partitions: wanted.sorted())
+            acquisition.maxRecords = Int(request.maxRecords)
+            acquisition.maxWait = Self.maxWait(of: request)
+            acquisition.startsAtEnd = request.start == .latest
+            try queues.acquire(
+                acquisition, in: request.group,
+                call.converting { WireAcquireResponse($0, in: image) })
+        }
+    }
+
+    package var acknowledge: Method<WireAcknowledgeRequest, WireAcknowledgeResponse> {
+        method("Acknowledge", needs: { ($0.group, .consume, $0.verdicts.map(\.topic)) }) {
+            request, queues, call throws(Failure) in
+            let image = image
+            try Self.check(
+                count: request.verdicts.reduce(request.left.count) { $0 + Int(max(1, $1.count)) })
+            let left = Set(
+                request.left.compactMap { try? partition($0.partition, of: $0.topic, in: image) })
+            let leaves = { (id: TopicPartition) in request.leaves || left.contains(id) }
+            let verdicts = try request.verdicts.map { wire throws(Failure) in
+                guard (0..<Int64.max / 2).contains(wire.offset), wire.count >= 0 else {
+                    throw Failure(.invalidRequest, "offsets and counts begin with 0")
+                }
+                // Nobody holds a record of a topic that is gone, and the other verdicts count all the same.
+                return (
+                    partition: TopicPartition(
+                        topic: image.topicIDs[wire.topic] ?? .zero, partition: wire.partition),
+                    offsets: Offset(wire.offset)..<Offset(wire.offset + Int64(max(1, wire.count))),
+                    verdict: try Verdict(wire)
+                )
+            }
+            try queues.change(call) { coordinator, time throws(Failure) in
+                let refusals = try coordinator.acknowledge(
+                    verdicts, by: request.worker,
+                    leaves: request.leaves || !left.isEmpty ? leaves : nil, in: request.group,
+                    at: time)
+                var response = WireAcknowledgeResponse()
+                for case (let index, let refusal?) in refusals.enumerated() {
+                    response.refused.append(
+                        .with {
+                            ($0.index, $0.error, $0.message) = (
+                                Int32(index), refusal.kafkaCode.name, refusal.message
+                            )
+                        })
+                }
+                return response
+            }
+        }
+    }
+
+    // MARK: Operators
+
+    /// Changes a group's settings, which needs the same permission as deleting the group.
+    package var configure: Method<WireConfigureQueueRequest, WireQueueSettings> {
+        method(
+            "Configure", needs: { ($0.group, .administer, []) },
+            also: { request, caller throws(Failure) in
+                let topic = request.settings.deadLetterTopic
+                guard !topic.isEmpty else { return }
+                // Brokers copy there whatever the group reads, which the caller may not be allowed to read or write.
+                try authorizer.require(.alterCluster, of: caller)
+                try InternalTopics.protect(topic, from: "take dead letters")
+                _ = try partition(0, of: topic, in: image)
+            }
+        ) { request, queues, call throws(Failure) in
+            try queues.change(call) { coordinator, _ throws(Failure) in
+                WireQueueSettings(
+                    try coordinator.configure(request.group, by: call.caller.principal) {
+                        $0.take(request.settings)
+                    }
+                )
+            }
+        }.filtered { settings, caller in settings.filter(by: visibility(for: caller)) }
+    }
+
+    package var redeliver: Method<WireRedeliverRequest, WireRedeliverResponse> {
+        method("Redeliver", needs: { ($0.group, .consume, [$0.topic]) }) {
+            request, queues, call throws(Failure) in
+            try Self.check(count: request.offsets.count)
+            let id = try partition(request.partition, of: request.topic, in: image)
+            try queues.change(call) { coordinator, _ throws(Failure) in
+                try coordinator.redeliver(
+                    request.offsets.map { Offset($0) }, of: id, in: request.group)
+                return WireRedeliverResponse()
+            }
+        }
+    }
+
+    package var describe: Method<WireDescribeQueueRequest, WireQueueDescription> {
+        method("Describe", needs: { ($0.group, .describe, []) }) { request, queues, call in
+            queues.log.answer(call) { () throws(Failure) in
+                let (queue, image) = (try queues.coordinator.queue(request.group), image)
+                var description = WireQueueDescription(queue, named: request.group)
+                description.partitions = queue.partitions.compactMap { id, partition in
+                    image.topics[id.topic].map {
+                        WireQueuePartitionDescription(
+                            partition, PartitionName(topic: $0.name, partition: id.partition),
+                            at: queues.log.time)
+                    }
+                }.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
+                description.blocked = queues.status(of: request.group).blocked.map { blocked in
+                    WireBlockedQueuePartition.with {
+                        ($0.topic, $0.partition) = (
+                            blocked.partition.topic, blocked.partition.partition
+                        )
+                        ($0.reason, $0.message) = (blocked.reason.rawValue, blocked.message)
+                    }
+                }
+                return description
+            }
+        }.filtered { description, caller in
+            description.filter(by: visibility(for: caller))
+        }
+    }
+
+    package var delete: Method<WireDeleteQueueRequest, WireDeleteQueueResponse> {
+        method("Delete", needs: { ($0.group, .administer, []) }) {
+            request, queues, call throws(Failure) in
+            try queues.change(call) { coordinator, _ throws(Failure) in
+                try coordinator.delete(request.group)
+                return WireDeleteQueueResponse()
+            }
+        }
+    }
+
+    /// Responds with the groups of all coordinators that the caller may describe, ordered by name.
+    package func list(_ call: ServiceCall<[WireQueueDescription]>) {
+        let listed: ServiceCall<[WireQueueDescription]> = call.converting { all in
+            let visibility = self.visibility(for: call.caller)
+            var groups = visibility.filter(all) { .group($0.group) }.sorted { $0.group < $1.group }
+            for index in groups.indices { groups[index].filter(by: visibility) }
+            return groups
+        }
+        coordinators.collect(MethodPath.queues + "List", WireListQueuesRequest(), by: peers, listed)
+        {
+            queues in
+            queues.coordinator.queues.map { WireQueueDescription($1, named: $0) }
+        } items: { (response: WireListQueuesResponse) in
+            response.groups
+        }
+    }
+}

@@ -1,0 +1,76 @@
+import DataProtos
+package import Essentials
+package import Metadata
+package import NodeCore
+import RPC
+package import Replicas
+import StateProtos
+import SwiftProtobuf
+package import Transactions
+
+extension BrokerPeers: TransactionPeers {
+    package func enlist(
+        _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
+        _ call: ServiceCall<Int64>
+    ) {
+        let request = WireEnlistRequest.with {
+            $0.transactionalID = entry.transactionalID
+            $0.producer = entry.producer.wire
+            $0.participant = entry.participant.wire
+            $0.adds = adds
+        }
+        send(
+            request, to: coordinator, MethodPath.participants + "Enlist",
+            timeout: .seconds(7), for: call
+        ) {
+            (answer: WireEnlistResponse) in answer.number
+        }
+    }
+
+    package func write(
+        _ marker: Marker, in leaderEpoch: LeaderEpoch, at broker: BrokerRegistration,
+        _ call: ServiceCall<Void>
+    ) {
+        let request = WireWriteMarkerRequest.with {
+            $0.participant = marker.participant.wire
+            $0.decision = marker.decision.wire
+            $0.number = marker.number
+            $0.coordinatorEpoch = marker.coordinatorEpoch
+            $0.leaderEpoch = leaderEpoch.rawValue
+        }
+        // Soon again, since a leader that stands still is replaced within a session.
+        send(
+            request, to: broker, MethodPath.participants + "WriteMarker",
+            timeout: .seconds(3), for: call
+        ) {
+            (_: WireWriteMarkerResponse) in
+        }
+    }
+
+    package func describeProducers(
+        _ request: ProducersRequest, at leader: BrokerRegistration,
+        _ call: ServiceCall<[ProducersRequest.Producer]>
+    ) {
+        let wire = WireDescribeProducersRequest.with {
+            ($0.topic, $0.partition) = (request.partition.topic, request.partition.partition)
+            $0.openOnly = request.isOpenOnly
+        }
+        send(
+            wire, to: leader, MethodPath.transactions + "DescribeProducers", timeout: .seconds(10),
+            for: call
+        ) {
+            (answer: WireDescribeProducersResponse) in
+            answer.producers.map(ProducersRequest.Producer.init)
+        }
+    }
+}
+
+extension ProducersRequest.Producer {
+    fileprivate init(_ wire: WirePartitionProducer) {
+        self.init(
+            id: wire.producerID, epoch: Int16(clamping: wire.producerEpoch),
+            lastSequence: wire.lastSequence,
+            lastTimestamp: wire.lastTimestamp, coordinatorEpoch: wire.coordinatorEpoch,
+            transactionStart: wire.hasTransactionStart ? Offset(wire.transactionStart) : nil)
+    }
+}

@@ -1,0 +1,102 @@
+import Configuration
+package import Coordination
+package import Essentials
+import Logging
+import Metadata
+import NodeCore
+import Replicas
+package import Transactions
+
+/// The transactional ids of one partition of `__transaction_state` during one leader epoch: steps their coordinator, and
+/// brings its decisions to the participants.
+package final class CoordinatedTransactions: CoordinatedState {
+    package static let topic = InternalTopics.transactionState
+    package static let subject = "the transactional id"
+
+    package let log: CoordinatorLog
+    package private(set) var coordinator: TransactionCoordinator
+    private let route: MarkerRoute
+    private let calls = CoordinatorCalls<TransactionAnswer>()
+
+    init(_ log: CoordinatorLog, node: NodeConfiguration, route: MarkerRoute) {
+        self.log = log
+        self.route = route
+        var settings = TransactionSettings()
+        settings.maxTimeout = node.transactionMaxTimeout
+        settings.expiration = node.transactionalIDExpiration
+        coordinator = TransactionCoordinator(
+            settings: settings, quota: log.limits.transactionalIDs,
+            transactionQuota: log.limits.openTransactions)
+    }
+
+    package func replay(_ record: StoredRecord) throws(Failure) { try coordinator.replay(record) }
+    package func loaded() { take(coordinator.loaded(at: log.time)) }
+    package var nextDeadline: MonotonicTime? { coordinator.nextDeadline }
+    package func tick() { take(coordinator.tick(at: log.time)) }
+
+    package func end(_ error: Failure) {
+        coordinator.close()
+        calls.end(error)
+    }
+
+    /// - Throws: why nothing new is begun at the moment.
+    func perform(
+        _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionAnswer>
+    ) throws(Failure) {
+        try log.checkWritable()
+        let number = try calls.add(call)
+        // T9: in the same epoch nothing else keeps out what a coordinator confirms that has just been replaced.
+        if case .verify = request { log.prove() }
+        take(coordinator.perform(request, for: id, by: call.caller.principal, number, at: log.time))
+    }
+
+    private func take(_ output: TransactionOutput) {
+        log.add(output.records)
+        calls.tell(output.answers, after: log)
+        guard !output.markers.isEmpty else { return }
+        // T6: no marker before the decision is committed.
+        log.hold { [self, all = output.markers] in
+            for markers in all { write(markers) }
+        } giveUp: { _ in
+        }
+    }
+
+    private func write(_ markers: Markers) {
+        var missing = markers.participants.count + 1
+        let written = { [self] in
+            missing -= 1
+            guard missing == 0 else { return }
+            take(
+                coordinator.markersWritten(
+                    of: markers.transactionalID, number: markers.number, at: log.time))
+        }
+        for participant in markers.participants {
+            let marker = Marker(
+                participant: participant, decision: markers.decision, number: markers.number,
+                coordinatorEpoch: log.epoch.rawValue)
+            write(marker, of: markers.transactionalID, failures: 0, then: written)
+        }
+        // This runs in a later turn of the loop, and also ends a transaction that has no participants.
+        log.after(.zero, written)
+    }
+
+    /// Tries for as long as this broker coordinates: readers of the partition wait for it.
+    private func write(
+        _ marker: Marker, of id: String, failures: Int, then done: @escaping () -> Void
+    ) {
+        route.write(
+            marker,
+            log.call { [self] result in
+                guard case .failure(let error) = result else { return done() }
+                if failures == 20 {
+                    log.replica.environment.logger.warning(
+                        "a transaction can't end yet, trying again",
+                        metadata: ["transactionalID": "\(id)", "error": "\(error)"])
+                }
+                let backoff = Backoff(initial: .milliseconds(5), limit: .milliseconds(640))
+                log.after(backoff.pause(after: failures + 1)) { [self] in
+                    write(marker, of: id, failures: failures + 1, then: done)
+                }
+            })
+    }
+}

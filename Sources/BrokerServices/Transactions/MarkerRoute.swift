@@ -1,0 +1,66 @@
+package import Essentials
+import Groups
+import HashTreeCollections
+package import Metadata
+package import NodeCore
+package import Replicas
+package import Transactions
+
+/// Asks other brokers what concerns transactions.
+package protocol TransactionPeers: Sendable {
+    /// Answers with the number of the open transaction.
+    func enlist(
+        _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
+        _ call: ServiceCall<Int64>)
+    func write(
+        _ marker: Marker, in leaderEpoch: LeaderEpoch, at broker: BrokerRegistration,
+        _ call: ServiceCall<Void>)
+}
+
+/// Brings markers to partitions' leaders and to groups' coordinators, here or elsewhere.
+package struct MarkerRoute: Sendable {
+    package let partitions: PartitionService
+    package let groups: Coordinators<CoordinatedGroups>
+    package let peers: any TransactionPeers
+
+    package init(partitions: PartitionService, groups: Coordinators<CoordinatedGroups>, peers: any TransactionPeers) {
+        self.partitions = partitions
+        self.groups = groups
+        self.peers = peers
+    }
+
+    /// Answers when the marker is committed, or not needed; on the caller's event loop.
+    ///
+    /// - Parameter leaderEpoch: the one that the coordinator knows, if that is another broker.
+    package func write(_ marker: Marker, in leaderEpoch: LeaderEpoch? = nil, _ call: ServiceCall<Void>) {
+        switch marker.participant {
+        case .partition(let id):
+            let image = partitions.metadata.current
+            if image.deletedTopics.contains(id.topic) { return call.succeed(()) }
+            guard let topic = image.topics[id.topic], let state = image.partition(id) else {
+                return call.fail(
+                    Failure(.unknownTopicID, "broker \(partitions.local) does not know \(id) yet"))
+            }
+            partitions.perform(
+                MarkerRequest(
+                    partition: PartitionName(topic: topic.name, partition: id.partition),
+                    marker: marker,
+                    leaderEpoch: leaderEpoch ?? state.leaderEpoch), call)
+        case .group(let group):
+            groups.serve(group, call) { groups throws(Failure) in
+                let producerID = marker.decision.producer.id
+                guard
+                    groups.admission.gate.end(
+                        producerID: producerID, in: marker.participant, number: marker.number)
+                else { return call.succeed(()) }
+                try groups.perform(call.converting { _ in }) {
+                    .endTransaction(
+                        group: group, producerID: producerID, number: marker.number,
+                        commits: marker.decision.commits, $0)
+                }
+            } elsewhere: { broker, call in
+                peers.write(marker, in: .none, at: broker, call)
+            }
+        }
+    }
+}

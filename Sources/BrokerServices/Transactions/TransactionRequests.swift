@@ -1,0 +1,78 @@
+package import Access
+package import Essentials
+package import Metadata
+import NIOCore
+package import NodeCore
+package import Replicas
+import Storage
+import Transactions
+
+/// Ends a transaction in a partition; only brokers ask for it.
+struct MarkerRequest: PartitionRequest {
+    static let isRefusedWhenFenced = false
+    static let operation = AccessOperation.write
+
+    var partition: PartitionName
+    var marker: Marker
+    /// What a leader knows of open transactions lasts for one epoch, so that it could not tell a marker of an earlier
+    /// epoch from a late one (T8).
+    var leaderEpoch: LeaderEpoch
+
+    func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<Void>) {
+        replica.eventLoop.runNow { replica.write(marker, in: leaderEpoch) { call.complete($0) } }
+    }
+
+    func pass(to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<Void>) {
+        peers.write(marker, in: leaderEpoch, at: leader, call)
+    }
+}
+
+/// Asks what a partition knows of its producers (KIP-664).
+package struct ProducersRequest: PartitionRequest {
+    package struct Producer: Sendable {
+        package var id: Int64
+        package var epoch: Int16
+        /// -1 if it has written nothing in this epoch.
+        package var lastSequence: Int32
+        package var lastTimestamp: Int64
+        package var coordinatorEpoch: Int32
+        package var transactionStart: Offset?
+    }
+
+    package static let isRefusedWhenFenced = true
+    package static let operation = AccessOperation.read
+
+    package var partition: PartitionName
+    package var isOpenOnly = false
+
+    package init(partition: PartitionName, isOpenOnly: Bool = false) {
+        self.partition = partition
+        self.isOpenOnly = isOpenOnly
+    }
+
+    package func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<[Producer]>) {
+        replica.eventLoop.runNow {
+            guard let log = replica.log, replica.leader != nil else {
+                return call.fail(replica.unavailable())
+            }
+            let known = log.producerStates.producers.filter {
+                !isOpenOnly || $0.value.transactionStart != nil
+            }
+            call.succeed(
+                known.sorted { $0.key < $1.key }.map { id, state in
+                    Producer(
+                        id: id, epoch: state.epoch,
+                        lastSequence: state.batches.last?.lastSequence ?? -1,
+                        lastTimestamp: state.lastTimestamp,
+                        coordinatorEpoch: state.coordinatorEpoch,
+                        transactionStart: state.transactionStart)
+                })
+        }
+    }
+
+    package func pass(
+        to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<[Producer]>
+    ) {
+        peers.describeProducers(self, at: leader, call)
+    }
+}

@@ -1,0 +1,214 @@
+import Access
+import Coordination
+package import Essentials
+package import Groups
+import Metadata
+import NIOCore
+package import NodeCore
+import Replicas
+package import Transactions
+
+/// Something that clients do with a transactional id.
+package enum TransactionOperation: Sendable {
+    /// Initializes a producer, adds to its transaction, or ends it.
+    case write(id: String)
+    /// Commits offsets in a transaction; the whole request is denied if one of `topics` is.
+    case commitOffsets(id: String, group: String, topics: [String] = [])
+    /// Describes a transaction, or finds its coordinator.
+    case describe(id: String)
+    /// Aborts a transaction in one partition, without its coordinator.
+    case abortInPartition
+}
+
+/// What this broker does for producers with transactions; each function on the caller's event loop.
+package final class TransactionService: Sendable {
+    package let coordinators: Coordinators<CoordinatedTransactions>
+    private let authorizer: Authorizer
+    private let groups: Coordinators<CoordinatedGroups>
+    private let producerIDs: ProducerIDs
+    private let peers: any TransactionPeers
+
+    package init(
+        coordinators: Coordinators<CoordinatedTransactions>,
+        groups: Coordinators<CoordinatedGroups>,
+        producerIDs: ProducerIDs, peers: any TransactionPeers, authorizer: Authorizer
+    ) {
+        self.coordinators = coordinators
+        self.groups = groups
+        self.producerIDs = producerIDs
+        self.peers = peers
+        self.authorizer = authorizer
+    }
+
+    // MARK: Authorization
+
+    package func authorize(_ operation: TransactionOperation, of caller: Caller) throws(Failure) {
+        switch operation {
+        case .write(let id):
+            try authorizer.require(.write, .transactionalID(id), of: caller)
+        case .commitOffsets(let id, let group, let topics):
+            try authorize(.write(id: id), of: caller)
+            try authorizer.require(
+                GroupAccess(.consume, group, topics: topics), in: groups.metadata.current,
+                of: caller)
+        case .describe(let id):
+            try authorizer.require(.describe, .transactionalID(id), of: caller)
+        case .abortInPartition:
+            try authorizer.require(.alterCluster, of: caller)
+        }
+    }
+
+    /// Returns the error that `authorize` would throw.
+    func denial(_ operation: TransactionOperation, of caller: Caller) -> Failure? {
+        do throws(Failure) {
+            try authorize(operation, of: caller)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
+
+    // MARK: For clients
+
+    /// Returns the id for a new idempotent producer without transactions; on any thread.
+    package func newProducerID(for caller: Caller) async throws -> Int64 {
+        try authorizer.requireProducerID(of: caller)
+        return try await producerIDs.next()
+    }
+
+    /// Responds with the state of a transactional id, if this broker coordinates it.
+    package func describe(_ id: String, _ call: ServiceCall<Transaction>) {
+        if let denial = denial(.describe(id: id), of: call.caller) { return call.fail(denial) }
+        coordinators.serve(id, call) { state in
+            state.log.answer(call) { () throws(Failure) in
+                guard let transaction = state.coordinator.transactions[id] else {
+                    throw Failure(.transactionalIDNotFound, "there is no transactional id '\(id)'")
+                }
+                return transaction
+            }
+        }
+    }
+
+    /// Adds a group to the transaction, so that the producer can commit offsets for it.
+    package func add(
+        group: String, by producer: ProducerEpoch, for id: String,
+        _ call: ServiceCall<TransactionAnswer>
+    ) {
+        do throws(Failure) {
+            try authorize(.commitOffsets(id: id, group: group), of: call.caller)
+            try checkGroupName(group)
+            perform(.add([.group(group)], by: producer), for: id, call)
+        } catch {
+            call.fail(error)
+        }
+    }
+
+    /// Has the coordinator answer, if that is this broker; else the caller hears who it is.
+    package func perform(
+        _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionAnswer>
+    ) {
+        if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
+        coordinators.serve(id, call) { state throws(Failure) in
+            try state.perform(request, for: id, call)
+        }
+    }
+
+    package func initialize(
+        _ id: String, timeout: Duration, resuming producer: ProducerEpoch?,
+        _ call: ServiceCall<TransactionAnswer>
+    ) {
+        withSpareID(for: id, call) { [self] spare in
+            perform(
+                .initialize(timeout: timeout, resuming: producer, spareID: spare), for: id, call)
+        }
+    }
+
+    /// Commits or aborts, and answers with the producer's next epoch.
+    package func end(
+        _ id: String, commits: Bool, by producer: ProducerEpoch,
+        _ call: ServiceCall<TransactionAnswer>
+    ) {
+        guard producer.isExhausted else {
+            return perform(.end(commits: commits, by: producer, spareID: nil), for: id, call)
+        }
+        withSpareID(for: id, call) { [self] spare in
+            perform(.end(commits: commits, by: producer, spareID: spare), for: id, call)
+        }
+    }
+
+    private func withSpareID(
+        for id: String, _ call: ServiceCall<TransactionAnswer>, _ next: @escaping (Int64) -> Void
+    ) {
+        if let denial = denial(.write(id: id), of: call.caller) { return call.fail(denial) }
+        let spare: ServiceCall<Int64> = call.step { next($0) }
+        Task {
+            do {
+                spare.succeed(try await producerIDs.next())
+            } catch {
+                spare.fail(Failure(error))
+            }
+        }
+    }
+
+    // MARK: For participants
+
+    /// Asks the coordinator, wherever it is, for the number of the open transaction that the entry's participant is in.
+    ///
+    /// - Parameter adds: the participant is added, and a transaction begun, if need be.
+    package func enlist(_ entry: TransactionGate.Entry, adds: Bool, _ call: ServiceCall<Int64>) {
+        let request: TransactionRequest =
+            adds
+            ? .add([entry.participant], by: entry.producer)
+            : .verify(entry.participant, by: entry.producer)
+        coordinators.serve(entry.transactionalID, call) { state throws(Failure) in
+            try state.perform(request, for: entry.transactionalID, call.converting { $0.number })
+        } elsewhere: { [peers] broker, call in
+            peers.enlist(entry, adds: adds, at: broker, call)
+        }
+    }
+
+    /// Commits offsets as part of a transaction, if this broker coordinates their group; else the caller hears who does.
+    package func commit(
+        _ request: OffsetCommitRequest, by producer: ProducerEpoch, of id: String, adds: Bool,
+        _ call: ServiceCall<GroupAnswer>
+    ) {
+        if let denial = denial(.commitOffsets(id: id, group: request.group), of: call.caller) {
+            return call.fail(denial)
+        }
+        let entry = TransactionGate.Entry(
+            transactionalID: id, producer: producer, participant: .group(request.group))
+        groups.serve(request.group, call) { [self] groups throws(Failure) in
+            try checkGroupName(request.group)
+            let log = groups.log
+            groups.admission.admit(entry) { answered in
+                self.enlist(
+                    entry, adds: adds, ServiceCall(node: self, on: log.replica.eventLoop, answered))
+            } then: { result in
+                do throws(Failure) {
+                    let number = try result.mapError(\.ofOtherCoordinator).get()
+                    guard !log.hasEnded else {
+                        throw Failure(
+                            .notCoordinator, "the group has got another coordinator; try again")
+                    }
+                    try groups.perform(call) {
+                        .commitInTransaction(request, producerID: producer.id, number: number, $0)
+                    }
+                    log.afterStep?()
+                } catch {
+                    call.fail(error)
+                }
+            }
+        }
+    }
+}
+
+extension Failure {
+    /// What a transaction's coordinator has said, for a client that has called a group's.
+    fileprivate var ofOtherCoordinator: Failure {
+        guard isRetriable || code == nil else { return self }
+        return Failure(
+            .coordinatorLoadInProgress, "the transaction can't be confirmed now: \(message)")
+    }
+}

@@ -1,0 +1,212 @@
+import AdminProtos
+import Essentials
+import RPC
+
+/// Administration of the metadata quorum and inspection of the metadata log.
+extension Admin {
+    private static let quorum = MethodPath.quorum
+
+    /// Returns the quorum's leader, voters and observers.
+    ///
+    /// - Parameter timeout: How long to retry; `metadataTimeout` if `nil`.
+    /// - Throws: `CLUSTER_AUTHORIZATION_FAILED`, or a common error (see `Admin`).
+    public func describeQuorum(
+        timeout: Duration? = nil
+    ) async throws(MillraceError) -> QuorumDescription {
+        let answer: WireDescribeQuorumResponse = try await core.callAny(
+            Self.quorum + "DescribeQuorum", WireDescribeQuorumRequest(), timeout: timeout,
+            attemptTimeout: Self.attempt(within: timeout))
+        return QuorumDescription(answer)
+    }
+
+    // MARK: Voters
+
+    /// Promotes an observing controller to a voter, once it has caught up with the leader.
+    ///
+    /// A stopped voter with the same node id and a different directory is replaced, which is how a controller with a
+    /// new disk rejoins the quorum. The call is safe to retry.
+    /// - Parameters:
+    ///   - address: The address at which the other controllers reach it.
+    ///   - directoryID: The id of its metadata log directory, from `millrace storage info`. Optional if only one
+    ///     controller is running with this node id.
+    ///   - force: Applies the change even if the live, caught-up voters would not be a majority.
+    ///   - validateOnly: Validates the change without applying it.
+    ///   - timeout: How long to wait for the controller to catch up.
+    /// - Returns: The new voter set.
+    /// - Throws: `DUPLICATE_VOTER` if a running voter has this id and a different address or directory,
+    ///   `VOTER_NOT_FOUND` or `REQUEST_TIMED_OUT` if the controller is not fetching or does not catch up,
+    ///   `INVALID_REQUEST` if no live majority would remain, or a common error (see `Admin`).
+    public func addVoter(
+        _ id: Int32, at address: BrokerAddress, directoryID: String? = nil, force: Bool = false,
+        validateOnly: Bool = false, timeout: Duration = .seconds(30)
+    ) async throws(MillraceError) -> [QuorumReplicaDescription] {
+        var request = WireAddVoterRequest()
+        request.id = id
+        request.directoryID = directoryID ?? ""
+        request.host = address.host
+        request.port = Int32(clamping: address.port)
+        request.force = force
+        if validateOnly { return try await validate(.add(request), timeout: timeout) }
+        let answer: WireAddVoterResponse = try await core.callAny(
+            Self.quorum + "AddVoter", request, timeout: timeout, attemptTimeout: .seconds(10))
+        return answer.voters.map(QuorumReplicaDescription.init)
+    }
+
+    /// Demotes a voter to an observer, whether or not it is running.
+    ///
+    /// - Parameters:
+    ///   - directoryID: If set, only a voter with this metadata log directory is removed.
+    ///   - force: Applies the change even if the live, caught-up voters would not be a majority.
+    ///   - validateOnly: Validates the change without applying it.
+    /// - Returns: The new voter set.
+    /// - Throws: `VOTER_NOT_FOUND`, `INVALID_REQUEST` for the last voter or if no live majority would remain, or a
+    ///   common error (see `Admin`).
+    public func removeVoter(
+        _ id: Int32, directoryID: String? = nil, force: Bool = false, validateOnly: Bool = false,
+        timeout: Duration = .seconds(30)
+    ) async throws(MillraceError) -> [QuorumReplicaDescription] {
+        var request = WireRemoveVoterRequest()
+        request.id = id
+        request.directoryID = directoryID ?? ""
+        request.force = force
+        if validateOnly { return try await validate(.remove(request), timeout: timeout) }
+        let answer: WireRemoveVoterResponse = try await core.callAny(
+            Self.quorum + "RemoveVoter", request, timeout: timeout, attemptTimeout: .seconds(10)
+        ) { error in
+            // An earlier attempt, whose response was lost, may have removed the voter.
+            guard error.code == .voterNotFound, let voters = try? await self.wireVoters(),
+                !voters.contains(where: { $0.id == id })
+            else { return nil }
+            var answer = WireRemoveVoterResponse()
+            answer.voters = voters
+            return answer
+        }
+        return answer.voters.map(QuorumReplicaDescription.init)
+    }
+
+    private func validate(
+        _ change: WireValidateVoterChangeRequest.OneOf_Change, timeout: Duration
+    ) async throws(MillraceError) -> [QuorumReplicaDescription] {
+        var request = WireValidateVoterChangeRequest()
+        request.change = change
+        let answer: WireValidateVoterChangeResponse = try await core.callAny(
+            Self.quorum + "ValidateVoterChange", request, timeout: timeout,
+            attemptTimeout: .seconds(10))
+        return answer.voters.map(QuorumReplicaDescription.init)
+    }
+
+    private func wireVoters() async throws(MillraceError) -> [WireQuorumReplica] {
+        let answer: WireDescribeQuorumResponse = try await core.callAny(
+            Self.quorum + "DescribeQuorum", WireDescribeQuorumRequest())
+        return answer.voters
+    }
+
+    /// Transfers the quorum leadership to another voter without waiting for an election timeout.
+    ///
+    /// - Parameter target: The new leader; the most up-to-date voter if `nil`.
+    /// - Returns: The leader after the transfer.
+    /// - Throws: `VOTER_NOT_FOUND`, `INVALID_REQUEST` if the target is down or lagging, `REQUEST_TIMED_OUT` if it does
+    ///   not take over, or a common error (see `Admin`).
+    public func transferLeadership(
+        to target: Int32? = nil, timeout: Duration? = nil
+    ) async throws(MillraceError) -> QuorumLeader {
+        var request = WireTransferLeadershipRequest()
+        // Choose the successor here, so that a retry after a lost response cannot transfer the leadership twice.
+        var successor = target
+        if successor == nil { successor = try await describeQuorum(timeout: timeout).successor }
+        if let successor { request.to = successor }
+        let answer: WireTransferLeadershipResponse = try await core.callAny(
+            Self.quorum + "TransferLeadership", request, timeout: timeout,
+            isRepeatable: successor != nil, attemptTimeout: .seconds(10))
+        return QuorumLeader(id: answer.leaderID, epoch: answer.leaderEpoch)
+    }
+
+    // MARK: Metadata
+
+    /// Returns the entry at a path of the active controller's metadata tree.
+    ///
+    /// - Parameter path: An absolute path, such as `/topics/NAME/partitions/0`.
+    /// - Throws: `RESOURCE_NOT_FOUND`, or a common error (see `Admin`).
+    public func showMetadata(
+        at path: String = "/"
+    ) async throws(MillraceError) -> MetadataEntry {
+        var request = WireShowMetadataRequest()
+        request.path = path
+        let answer: WireShowMetadataResponse = try await core.callAny(
+            Self.quorum + "ShowMetadata", request)
+        return MetadataEntry(
+            path: answer.path.isEmpty ? path : answer.path,
+            content: answer.hasValue ? .value(answer.value) : .directory(answer.entries),
+            offset: answer.offset)
+    }
+
+    /// Returns decoded committed records of the metadata log.
+    ///
+    /// - Parameters:
+    ///   - offset: The first offset; the log start offset if `nil`.
+    ///   - maxRecords: The maximum number of records; the result may have fewer.
+    /// - Throws: `OFFSET_OUT_OF_RANGE` for an offset that is covered by a snapshot or not yet committed, or a common
+    ///   error (see `Admin`).
+    public func dumpMetadata(
+        from offset: Int64? = nil, maxRecords: Int = 1_000
+    ) async throws(MillraceError) -> MetadataDump {
+        var request = WireDumpMetadataRequest()
+        if let offset { request.fromOffset = offset }
+        request.maxRecords = Int32(clamping: maxRecords)
+        let answer: WireDumpMetadataResponse = try await core.callAny(
+            Self.quorum + "DumpMetadata", request)
+        return MetadataDump(
+            records: answer.records.map { record in
+                MetadataDump.Record(
+                    offset: record.offset, epoch: record.epoch, timestamp: record.timestamp,
+                    type: record.type, value: record.value)
+            }, nextOffset: answer.nextOffset, highWatermark: answer.highWatermark,
+            logStartOffset: answer.logStartOffset)
+    }
+}
+
+// MARK: Wire conversion
+
+extension QuorumDescription {
+    /// The most up-to-date voter other than the leader; `nil` if none has fetched from the leader.
+    ///
+    /// In an idle quorum a dead voter has the whole log too, so the latest fetch breaks a tie.
+    fileprivate var successor: Int32? {
+        func rank(_ voter: QuorumReplicaDescription) -> (Int64, Int64, Int64) {
+            (voter.logEndOffset ?? -1, voter.lastFetchTimestamp ?? -1, -Int64(voter.id))
+        }
+        return voters.filter { $0.id != leaderID && $0.lag != nil }.max { rank($0) < rank($1) }?.id
+    }
+
+    init(_ answer: WireDescribeQuorumResponse) {
+        self.init(
+            clusterID: answer.clusterID, leaderID: answer.hasLeaderID ? answer.leaderID : nil,
+            leaderEpoch: answer.leaderEpoch, highWatermark: answer.highWatermark,
+            logStartOffset: answer.hasLogStartOffset ? answer.logStartOffset : nil,
+            logEndOffset: answer.hasLogEndOffset ? answer.logEndOffset : nil,
+            snapshot: answer.hasSnapshot ? SnapshotDescription(answer.snapshot) : nil,
+            voters: answer.voters.map(QuorumReplicaDescription.init),
+            observers: answer.observers.map(QuorumReplicaDescription.init))
+    }
+}
+
+extension SnapshotDescription {
+    init(_ snapshot: WireSnapshotDescription) {
+        self.init(
+            endOffset: snapshot.endOffset, epoch: snapshot.epoch,
+            sizeBytes: snapshot.hasSizeBytes ? snapshot.sizeBytes : nil)
+    }
+}
+
+extension QuorumReplicaDescription {
+    init(_ replica: WireQuorumReplica) {
+        self.init(
+            id: replica.id, directoryID: replica.directoryID.isEmpty ? nil : replica.directoryID,
+            logEndOffset: replica.hasLogEndOffset ? replica.logEndOffset : nil,
+            lag: replica.hasLag ? replica.lag : nil,
+            lastFetchTimestamp: replica.hasLastFetchTimestamp ? replica.lastFetchTimestamp : nil,
+            lastCaughtUpTimestamp: replica.hasLastCaughtUpTimestamp
+                ? replica.lastCaughtUpTimestamp : nil,
+            host: replica.host, port: Int(replica.port))
+    }
+}

@@ -1,0 +1,401 @@
+import DataProtos
+import Essentials
+import NIOCore
+import RPC
+import Records
+
+/// Prefetches one partition, with one request in flight at a time.
+///
+/// It first resolves the start and end offsets at the leader, then fetches from the leader or a follower.
+final class PartitionFetcher: @unchecked Sendable {
+    // Sendable: all mutable state is confined to the client's event loop.
+
+    enum Phase {
+        /// Not started yet, or between steps.
+        case deciding
+        /// A request to the leader or a follower is in flight.
+        case asking(CallToken, RPCClient, since: NIODeadline, replica: NodeID?)
+        /// Backing off after a failure.
+        case waiting(Scheduled<Void>)
+        /// Waiting for a metadata refresh.
+        case refreshing
+        /// The buffer is full, or the application has paused the partition.
+        case paused
+        case ended
+    }
+
+    let number: Int
+    let assignment: ConsumerAssignment
+    let core: ClientCore
+    let buffer: ConsumerBuffer
+    let configuration: ConsumerConfiguration
+    let isInGroup: Bool
+    let ended: (MillraceError?) -> Void
+
+    var phase = Phase.deciding
+    /// Incremented with each phase, so that callbacks of earlier phases are ignored.
+    var phaseNumber = 0
+
+    /// The next offset to fetch; `nil` until the start position is resolved.
+    var position: Offset?
+    /// The leader epoch of the last record before `position`, if known.
+    var lastReadEpoch: LeaderEpoch?
+    /// The end offset for `stopsAtEnd`; `nil` until it is resolved.
+    var end: (offset: Offset, isConfirmed: Bool)?
+
+    /// The leader at the time of the last request.
+    var leader: (address: BrokerAddress, epoch: LeaderEpoch)?
+    var route: ReplicaRoute
+    /// The largest high watermark from any replica.
+    var highWatermark: Offset = 0
+    /// Whether a fetch has succeeded.
+    var knowsEnd = false
+    /// Whether the leader's last response reported that it has lost contact with the controller.
+    var isLeaderUnconfirmed = false
+    /// When records last arrived, or fetching started.
+    var lastNewsAt: NIODeadline
+
+    /// The number of failures since the last success, and the time of the first.
+    var failures: (count: Int, since: NIODeadline)?
+    /// When brokers first reported the topic or the partition as unknown.
+    var unknownSince: NIODeadline?
+    var outOfRangeAnswers = 0
+    var corruptAnswers = 0
+
+    init(
+        number: Int, assignment: ConsumerAssignment, epoch: LeaderEpoch?, core: ClientCore,
+        buffer: ConsumerBuffer, configuration: ConsumerConfiguration, isInGroup: Bool,
+        ended: @escaping (MillraceError?) -> Void
+    ) {
+        self.number = number
+        self.assignment = assignment
+        self.core = core
+        self.buffer = buffer
+        self.configuration = configuration
+        self.isInGroup = isInGroup
+        self.ended = ended
+        lastReadEpoch = epoch
+        lastNewsAt = core.now
+        route = ReplicaRoute(configuration)
+    }
+
+    var name: String { "\(assignment.topic)-\(assignment.partition)" }
+
+    // MARK: Events
+
+    func start() {
+        // The consumer may have ended while its other fetchers were being started.
+        guard case .deciding = phase else { return }
+        proceed()
+    }
+
+    func stop() {
+        endPhase()
+        phase = .ended
+    }
+
+    /// Resumes fetching after buffer space was freed.
+    func resume() {
+        guard case .paused = phase else { return }
+        lastNewsAt = core.now
+        proceed()
+    }
+
+    /// Returns a reason to suspect that the leader has been replaced, if any.
+    func leaderDoubt(now: NIODeadline) -> LeaderDoubt? {
+        switch phase {
+        case .paused, .ended:
+            return nil
+        case .asking(_, let connection, let since, .none)
+        where isSilent(connection, since: since, for: LeaderWatch.patience, now: now):
+            return .cutOff
+        case .deciding, .asking, .waiting, .refreshing:
+            if isLeaderUnconfirmed { return .cutOff }
+            return lastNewsAt < now - LeaderWatch.quietTime ? .quiet : nil
+        }
+    }
+
+    /// Returns whether the response to a request sent at `since`, or to a ping, is overdue.
+    func isSilent(
+        _ connection: RPCClient, since: NIODeadline, for patience: TimeAmount, now: NIODeadline
+    ) -> Bool {
+        let longestWait = max(configuration.maxWait, Self.replicaPatience)
+        return since < now - .init(longestWait) - LeaderWatch.patience
+            || connection.silentSince.map { max(since, $0) < now - patience } ?? false
+    }
+
+    /// Pings the broker as needed, and falls back to the leader if a follower is unresponsive.
+    func timePassed(now: NIODeadline) {
+        guard case .asking(_, let connection, let since, let replica) = phase else { return }
+        if let interval = ContactPace.interval(afterQuiet: now - lastNewsAt) {
+            connection.confirmContact(within: .init(interval))
+        }
+        guard let replica else { return }
+        let patience = ContactPace.patience(usualDelay: connection.contactDelay)
+        if isSilent(connection, since: since, for: patience, now: now) {
+            endPhase()
+            leave(replica)
+        }
+    }
+
+    /// Switches to a newer leader immediately, and away from a follower that has left the ISR.
+    func metadataChanged() {
+        let partition = core.metadata.partition(assignment.partition, of: assignment.topic)
+        if case .asking(_, _, _, let replica?) = phase, !route.isInSync(partition) {
+            endPhase()
+            return leave(replica)
+        }
+        guard
+            let newest = core.metadata.leader(of: assignment.partition, in: assignment.topic),
+            newest.epoch > leader?.epoch ?? .none
+        else { return }
+        switch phase {
+        case .asking, .waiting:
+            endPhase()
+            proceed()
+        case .deciding, .refreshing, .paused, .ended:
+            break
+        }
+    }
+
+    // MARK: Phases
+
+    /// Cancels the current phase's request or timer, and returns the next phase number.
+    @discardableResult
+    func endPhase() -> Int {
+        let last = phase
+        phase = .deciding
+        phaseNumber += 1
+        switch last {
+        case .asking(let call, _, _, _): call.cancel()
+        case .waiting(let timer): timer.cancel()
+        case .deciding, .refreshing, .paused, .ended: break
+        }
+        return phaseNumber
+    }
+
+    /// Calls `body` after a metadata refresh, successful or not, unless the phase has changed.
+    func refresh(then body: @escaping () -> Void) {
+        let number = endPhase()
+        phase = .refreshing
+        core.refresh { _ in
+            if self.phaseNumber == number { body() }
+        }
+    }
+
+    /// Resolves any missing offset, or else fetches.
+    func proceed() {
+        guard let position else {
+            // Resolve the log start offset as late as possible, because it may advance.
+            if assignment.start == .earliest, !hasRoom() { return }
+            return lookUp(assignment.start) { start in
+                self.position = start
+                let position = ReadPosition(offset: start, epoch: self.lastReadEpoch)
+                self.buffer.withProgress { $0.started(self.number, at: position) }
+                self.proceed()
+            }
+        }
+        guard configuration.stopsAtEnd else { return fetch(from: position) }
+        guard let end else {
+            if let offset = assignment.readAtLeast {
+                self.end = (Offset(offset) + 1, true)
+                return proceed()
+            }
+            return lookUp(.latest) { end in
+                // A position beyond the end does not count as finished; the fetch will report the error.
+                self.end =
+                    self.isLeaderUnconfirmed
+                    ? (end, false) : (position > end ? .max : end, true)
+                self.proceed()
+            }
+        }
+        if position < end.offset {
+            fetch(from: position)
+        } else if end.isConfirmed {
+            finish(nil)
+        } else {
+            confirmEnd()
+        }
+    }
+
+    /// Checks with other brokers whether a new leader may have records beyond a stale leader's end offset.
+    func confirmEnd() {
+        end = nil
+        // A leader with controller contact has responded since, so resolve the end again.
+        guard isLeaderUnconfirmed else { return proceed() }
+        if let leader { core.doubt(leader.address) }
+        refresh { [core] in
+            let known = core.metadata.partition(
+                self.assignment.partition, of: self.assignment.topic)
+            if let known, known.leaderEpoch > self.leader?.epoch ?? .none { return self.proceed() }
+            switch core.lastRound.verdict(amongst: core.metadata.brokers.values) {
+            case .agreed:
+                self.buffer.noteUnconfirmedEnd()
+                self.finish(nil)
+            case .undecided(let silent):
+                self.failed(self.unconfirmedEnd(silent), pausing: LeaderWatch.cutOffBackoff)
+            }
+        }
+    }
+
+    func unconfirmedEnd(_ silent: [BrokerAddress]) -> Failure {
+        let others = silent.map(\.description).sorted().joined(separator: ", ")
+        let leader = leader?.address.description ?? "none"
+        return Failure(
+            .leaderNotAvailable,
+            "\(name) may have newer records on another broker: its leader \(leader) has lost"
+                + " contact with the active controller"
+                + (others.isEmpty ? "" : ", and these brokers are unreachable: \(others)")
+                + "; check the network between the brokers and the controllers")
+    }
+
+    // MARK: Requests
+
+    /// Resolves a position to an offset at the leader.
+    ///
+    /// - Parameter end: The offset to use if no record is at or after the timestamp.
+    func lookUp(
+        _ position: StartPosition, orElse end: Offset? = nil,
+        _ found: @escaping @Sendable (Offset) -> Void
+    ) {
+        var request = WireListOffsetsRequest()
+        request.topic = assignment.topic
+        request.partition = assignment.partition
+        if configuration.isolation == .readCommitted { request.isolation = .readCommitted }
+        switch position {
+        case .earliest: request.earliest = true
+        case .latest: request.latest = true
+        case .timestamp(let time): request.timestamp = time
+        case .offset(let offset): return found(Offset(offset))
+        }
+        ask(MethodPath.listOffsets, timeout: core.configuration.requestTimeout) {
+            epoch throws(Failure) in
+            request.currentLeaderEpoch = epoch.rawValue
+            return try ByteBuffer.encoding(request)
+        } onResponse: { bytes throws(Failure) in
+            let answer = try bytes.decoding(WireListOffsetsResponse.self)
+            self.isLeaderUnconfirmed = answer.unconfirmedMs > 0
+            if !self.isLeaderUnconfirmed { self.failures = nil }
+            if let offset = answer.hasOffset ? Offset(answer.offset) : end {
+                found(offset)
+            } else {
+                // No record is that recent, so start at the end. A match may be appended before the end is known, so
+                // repeat the timestamp lookup afterwards.
+                self.lookUp(.latest) { self.lookUp(position, orElse: $0, found) }
+            }
+        }
+    }
+
+    /// Returns whether the buffer has space, and otherwise pauses until `resume`.
+    func hasRoom() -> Bool {
+        if buffer.withProgress({ $0.hasRoom(number) }) { return true }
+        endPhase()
+        phase = .paused
+        return false
+    }
+
+    func fetch(from position: Offset) {
+        guard hasRoom() else { return }
+        let step = nextStep()
+        var request = WireFetchRequest()
+        request.topic = assignment.topic
+        request.partition = assignment.partition
+        request.offset = position.rawValue
+        if let lastReadEpoch { request.lastReadEpoch = lastReadEpoch.rawValue }
+        request.minBytes = 1
+        request.maxBytes = Int32(clamping: configuration.fetchBytes)
+        // The first fetch does not wait, so that the lag is known early.
+        var wait = knowsEnd ? configuration.maxWait : .zero
+        var replica: NodeID?
+        switch step {
+        case .leader(let asks):
+            if asks { request.rack = configuration.rack ?? "" }
+        case .replica(let broker):
+            replica = broker
+            request.fromReplica = true
+            // A follower's high watermark may briefly trail the position that was reached on another replica.
+            wait = max(wait, Self.replicaPatience)
+        }
+        if let offset = assignment.readAtLeast, position.rawValue <= offset {
+            request.minHighWatermark = offset + 1
+            wait = max(wait, Self.replicaPatience)
+        }
+        request.maxWaitMs = Int32(clamping: wait.milliseconds)
+        if configuration.isolation == .readCommitted { request.isolation = .readCommitted }
+        ask(FetchAnswer.path, at: replica, timeout: wait + .seconds(10)) {
+            epoch throws(Failure) in
+            request.currentLeaderEpoch = epoch.rawValue
+            return try ByteBuffer.encoding(request)
+        } onResponse: { bytes throws(Failure) in
+            try self.fetched(bytes, from: position, by: step)
+            self.proceed()
+        }
+    }
+
+    /// The time that a follower is given to learn the leader's high watermark.
+    static let replicaPatience = Duration.seconds(1)
+
+    func nextStep() -> ReplicaRoute.Step {
+        let metadata = core.metadata
+        guard let known = metadata.partition(assignment.partition, of: assignment.topic) else {
+            return .leader(asks: false)
+        }
+        return route.next(
+            for: assignment.topicPartition, known, now: core.now, racks: metadata.racks
+        ) { broker in metadata.brokers[broker].flatMap { core.latency(to: $0) } }
+    }
+
+    /// Continues at the leader, from the same position, after a follower has failed.
+    func leave(_ replica: NodeID, because error: Failure? = nil) {
+        route.refused(by: replica, now: core.now)
+        if error?.isConnectionFailure ?? true, let address = core.metadata.brokers[replica] {
+            core.doubt(address)
+        }
+        // The failure may be due to a leader change, which the error or the metadata reveals.
+        if let error {
+            _ = core.learnsLeader(from: error, of: assignment.partition, in: assignment.topic)
+        }
+        core.refresh { _ in }
+        proceed()
+    }
+
+    /// Sends a request to the leader or to `replica`, and calls `onResponse` unless the phase has changed.
+    func ask(
+        _ path: String, at replica: NodeID? = nil, timeout: Duration,
+        request: (LeaderEpoch) throws(Failure) -> ByteBuffer,
+        onResponse: @escaping @Sendable (ByteBuffer) throws(Failure) -> Void
+    ) {
+        guard let leader = core.metadata.leader(of: assignment.partition, in: assignment.topic)
+        else {
+            return failed(Failure(.leaderNotAvailable, "partition \(name) has no leader"))
+        }
+        self.leader = (leader.address, leader.epoch)
+        do throws(Failure) {
+            let bytes = try request(leader.epoch)
+            let number = endPhase()
+            let address = replica.flatMap { core.metadata.brokers[$0] } ?? leader.address
+            let connection = core.connection(to: address)
+            let call = connection.unary(path, [bytes], timeout: timeout) { [core] result in
+                guard self.phaseNumber == number else { return }
+                self.phase = .deciding
+                do throws(Failure) {
+                    let answer = try result.get()
+                    self.unknownSince = nil
+                    try onResponse(answer)
+                } catch {
+                    if let replica { return self.leave(replica, because: error) }
+                    if error.isConnectionFailure { core.doubt(leader.address) }
+                    if core.learnsLeader(
+                        from: error, of: self.assignment.partition, in: self.assignment.topic)
+                    {
+                        return self.proceed()
+                    }
+                    self.failed(error)
+                }
+            }
+            phase = .asking(call, connection, since: core.now, replica: replica)
+        } catch {
+            failed(error)
+        }
+    }
+}

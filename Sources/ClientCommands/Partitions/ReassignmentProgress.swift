@@ -1,0 +1,101 @@
+import CommandSupport
+import Essentials
+import Millrace
+
+/// The progress of reassignments, as reported by the brokers.
+struct ReassignmentProgress {
+    struct Partition {
+        var name: Millrace.TopicPartition
+        var description: PartitionDescription
+        /// The bytes copied so far, out of `total`.
+        var copied: Int64
+        var total: Int64
+
+        /// The offline target replicas, which block the reassignment.
+        var awaited: [Int32] {
+            description.targetReplicas.filter { description.offlineReplicas.contains($0) }
+        }
+
+        var removed: [Int32] {
+            description.replicas.filter { !description.targetReplicas.contains($0) }
+        }
+    }
+
+    /// The partitions being reassigned.
+    private(set) var partitions: [Partition] = []
+    /// The replicas of the selected partitions that are not being reassigned.
+    private(set) var settled: [Millrace.TopicPartition: [Int32]] = [:]
+
+    /// The bytes left to copy.
+    var remaining: Int64 { max(0, total - copied) }
+
+    var copied: Int64 { partitions.reduce(0) { $0 + $1.copied } }
+    var total: Int64 { partitions.reduce(0) { $0 + $1.total } }
+
+    /// - Parameter isSelected: Selects the partitions to include.
+    init(
+        by admin: Admin, where isWanted: (Millrace.TopicPartition) -> Bool
+    ) async throws(MillraceError) {
+        var moving: [(name: Millrace.TopicPartition, description: PartitionDescription)] = []
+        for topic in try await admin.listTopics() {
+            for partition in topic.partitions {
+                let name = Millrace.TopicPartition(
+                    topic: topic.name, partition: partition.partition)
+                guard isWanted(name) else { continue }
+                if partition.targetReplicas.isEmpty {
+                    settled[name] = partition.replicas
+                } else {
+                    moving.append((name, partition))
+                }
+            }
+        }
+        guard !moving.isEmpty else { return }
+        var sizes: [Millrace.TopicPartition: [Int32: Int64]] = [:]
+        let logs = try await admin.describeLogs(ofAll: Set(moving.map(\.name.topic)).sorted())
+        for log in logs where log.move == nil {
+            let name = Millrace.TopicPartition(topic: log.topic, partition: log.partition)
+            sizes[name, default: [:]][log.broker] = log.size
+        }
+        partitions = moving.map { name, description in
+            let logs = sizes[name] ?? [:]
+            let whole = description.leader.flatMap { logs[$0] } ?? logs.values.max() ?? 0
+            let adding = description.addingReplicas
+            return Partition(
+                name: name, description: description,
+                copied: adding.reduce(0) { $0 + min(whole, logs[$1] ?? 0) },
+                total: whole * Int64(adding.count))
+        }
+    }
+
+    var table: [String] {
+        var table = Table("PARTITION", "REPLICAS", "ISR", "ADDING", "REMOVING", "COPIED", "")
+        for partition in partitions {
+            let waits = partition.awaited.map { "\($0)" }.joined(separator: ", ")
+            table.add(
+                "\(partition.name)", idList(partition.description.replicas),
+                idList(partition.description.isr), idList(partition.description.addingReplicas),
+                idList(partition.removed),
+                "\(byteText(partition.copied)) of \(byteText(partition.total))",
+                waits.isEmpty ? "" : "waiting for broker \(waits)")
+        }
+        return table.lines
+    }
+
+    var json: JSONValue {
+        .array(
+            partitions.map { partition in
+                .object([
+                    ("topic", .string(partition.name.topic)),
+                    ("partition", JSONValue(partition.name.partition)),
+                    ("replicas", JSONValue(partition.description.replicas)),
+                    ("isr", JSONValue(partition.description.isr)),
+                    ("target", JSONValue(partition.description.targetReplicas)),
+                    ("adding", JSONValue(partition.description.addingReplicas)),
+                    ("removing", JSONValue(partition.removed)),
+                    ("copied", JSONValue(partition.copied)), ("total", JSONValue(partition.total)),
+                    ("waitingFor", JSONValue(partition.awaited)),
+                ])
+            })
+    }
+
+}

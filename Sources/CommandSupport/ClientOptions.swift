@@ -1,0 +1,163 @@
+package import ArgumentParser
+import Essentials
+import Glibc
+package import Millrace
+
+package enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
+    case text
+    case json
+}
+
+package struct OutputOptions: ParsableArguments {
+    @Option(help: "Output format.")
+    package var output: OutputFormat = .text
+
+    package init() {}
+}
+
+/// The `--dry-run` flag.
+package struct DryRunOptions: ParsableArguments {
+    // Kafka's tools use the second name.
+    @Flag(
+        name: [.long, .customLong("validate-only")],
+        help: "Show what would change, without applying it.")
+    package var dryRun = false
+
+    package init() {}
+}
+
+/// Returns the value of an environment variable, or `nil` if it is unset or empty.
+private func variable(_ name: String) -> String? {
+    processEnvironment()[name].flatMap { $0.isEmpty ? nil : $0 }
+}
+
+/// The TLS and authentication options of client commands, which override the profile.
+struct SecurityOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Client properties file with bootstrap servers and security settings. Defaults to $MILLRACE_PROFILE.",
+            valueName: "file"), completion: .file())
+    var profile: String?
+
+    @Option(
+        help: ArgumentHelp("CA certificate file. Enables TLS.", valueName: "file"),
+        completion: .file())
+    var ca: String?
+
+    @Option(
+        help: ArgumentHelp("Client certificate file, for mutual TLS.", valueName: "file"),
+        completion: .file())
+    var cert: String?
+
+    @Option(
+        help: ArgumentHelp("Private key file of the client certificate.", valueName: "file"),
+        completion: .file())
+    var certKey: String?
+
+    @Option(
+        help: ArgumentHelp("Authenticate with the bearer token in this file.", valueName: "file"),
+        completion: .file())
+    var tokenFile: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Authenticate as a cluster node, with the cluster secret in this file.",
+            valueName: "file"),
+        completion: .file())
+    var secretFile: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Authenticate as this user, with the password in $MILLRACE_PASSWORD.", valueName: "user"
+        ))
+    var login: String?
+
+    @Flag(help: "Enable TLS with the system's CA certificates.")
+    var tls = false
+
+    func load() throws(MillraceError) -> ClientProfile {
+        var loaded = try ClientProfile(path: profile ?? variable("MILLRACE_PROFILE"))
+        if login ?? tokenFile ?? secretFile != nil {
+            for key in [ClientProfile.Key.user, .password, .tokenFile, .secretFile] {
+                loaded.values[key] = nil
+            }
+        }
+        let given: [ClientProfile.Key: String?] = [
+            .authorities: ca, .certificate: cert, .key: certKey, .tokenFile: tokenFile,
+            .secretFile: secretFile, .user: login, .securityProtocol: tls ? "SSL" : nil,
+            .password: loaded.values[.password] ?? variable("MILLRACE_PASSWORD"),
+        ]
+        loaded.values.merge(given.compactMapValues(\.self)) { $1 }
+        return loaded
+    }
+}
+
+/// The connection options of client commands.
+package struct ClientOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Comma-separated bootstrap servers. Defaults to $MILLRACE_BOOTSTRAP, then the"
+                + " profile, then 127.0.0.1:9092.",
+            valueName: "host:port"))
+    package var bootstrap: String?
+
+    @OptionGroup(title: "Security") var security: SecurityOptions
+
+    package func validate() throws {
+        do throws(MillraceError) {
+            if let list { _ = try BrokerAddress.list(list) }
+        } catch {
+            throw ValidationError(error.message)
+        }
+    }
+
+    private var list: String? { bootstrap ?? variable("MILLRACE_BOOTSTRAP") }
+
+    /// Creates a client with its own connections, which the caller must close.
+    package func makeClient(notice: WaitingNotice? = nil) throws -> MillraceClient {
+        var profile = try security.load()
+        if let list { profile.values[.bootstrap] = list }
+        var configuration = try profile.configuration()
+        let slowed = notice ?? WaitingNotice()
+        configuration.onThrottle = { slowed.throttled($0) }
+        configuration.onRetry = { notice?.retried($0) }
+        return MillraceClient(configuration: configuration)
+    }
+
+    /// Runs `body` with a new client, and always closes the client afterwards.
+    ///
+    /// - Parameter notice: Reports retries to the user; pass `nil` if `body` reports them itself.
+    package func withClient<Result>(
+        notice: WaitingNotice? = WaitingNotice(),
+        _ body: (MillraceClient) async throws -> Result
+    ) async throws -> Result {
+        let client = try makeClient(notice: notice)
+        do {
+            let result = try await body(client)
+            await client.close()
+            return result
+        } catch {
+            await client.close()
+            throw error
+        }
+    }
+
+    package init() {}
+}
+
+extension Admin {
+    /// Waits up to 10 seconds until every partition of a topic has a leader.
+    ///
+    /// - Parameter count: The expected number of partitions, because a broker's metadata may lag.
+    package func waitUntilLed(_ topic: String, partitions count: Int = 1) async throws -> TopicDescription {
+        let end = SystemClock.now + .seconds(10)
+        while true {
+            let description = try await describeTopic(topic)
+            let isLed =
+                description.partitions.count >= count
+                && description.partitions.allSatisfy { $0.leader != nil }
+            if isLed || SystemClock.now > end { return description }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+    }
+}

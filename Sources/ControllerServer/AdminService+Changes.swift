@@ -1,0 +1,92 @@
+import Essentials
+import Metadata
+import NIOCore
+import NodeCore
+import Quorum
+
+/// Some changes of the cluster, the newest first.
+struct ChangesPage: Sendable {
+    var changes: [ClusterChange]
+    /// Older changes lie below this offset; `nil` if the log has none.
+    var nextBefore: Offset?
+}
+
+/// What has changed lately, from the end of the metadata log.
+extension AdminService {
+    private static let defaultChanges = 50
+    private static let maxChanges = 1_000
+    /// So many records are read in one turn of the control loop, as for a dump; they are decoded elsewhere.
+    private static let recordsAtOnce = 500
+    /// One call reads no further back after so many records.
+    private static let maxRecordsOfChanges: Int64 = 30_000
+
+    /// - Parameter maxChanges: 0 leaves it to this controller.
+    func describeChanges(before: Offset, maxChanges: Int, _ call: ServiceCall<ChangesPage>) {
+        let limit = maxChanges > 0 ? min(maxChanges, Self.maxChanges) : Self.defaultChanges
+        controller.read { [self] result in
+            do throws(Failure) {
+                let image = try result.get()
+                let timeline = Timeline(image: image, deletedNames: controller.deletedNames.byID)
+                let start = try readPage(from: nil, maxRecords: 0).logStartOffset
+                let offsets = start..<max(start, min(before, image.nextOffset))
+                if let last = lastChanges, last.offsets == offsets, last.limit == limit {
+                    return call.succeed(last.page)
+                }
+                inTurn(call) { () async throws(Failure) in
+                    let page = try await self.fill(timeline, from: offsets, limit: limit)
+                    // A page that was cut short for nobody must not be kept for others.
+                    guard !Task.isCancelled else { return page }
+                    self.controller.eventLoop.execute { self.lastChanges = (offsets, limit, page) }
+                    return page
+                }
+            } catch {
+                call.fail(error)
+            }
+        }
+    }
+
+    private func fill(
+        _ timeline: Timeline, from offsets: Range<Offset>, limit: Int
+    ) async throws(Failure) -> ChangesPage {
+        var timeline = timeline
+        var end = offsets.upperBound
+        // One change more than is asked for shows that the last of the others is complete.
+        while end > offsets.lowerBound, timeline.count <= limit,
+            offsets.upperBound - end < Self.maxRecordsOfChanges, !Task.isCancelled
+        {
+            var start = max(offsets.lowerBound, end + Int64(-Self.recordsAtOnce))
+            var entries = try await readEntries(start..<end)
+            if let first = entries.first, first.batchOffset < start {
+                let beginning = max(offsets.lowerBound, first.batchOffset)
+                entries = try await readEntries(beginning..<start) + entries
+                start = beginning
+            }
+            timeline.prepend(entries)
+            end = start
+        }
+        let changes = timeline.changes(limit: limit)
+        let next = timeline.count > limit ? changes.last?.offset ?? end : end
+        return ChangesPage(changes: changes, nextBefore: next > offsets.lowerBound ? next : nil)
+    }
+
+    private func readEntries(_ offsets: Range<Offset>) async throws(Failure) -> [MetadataLogEntry] {
+        var entries: [MetadataLogEntry] = []
+        var next = offsets.lowerBound
+        while next < offsets.upperBound {
+            let (from, count) = (next, Int(offsets.upperBound - next))
+            let result: Result<QuorumLogPage, Failure> = await withCheckedContinuation { done in
+                controller.eventLoop.execute {
+                    done.resume(
+                        returning: Result { () throws(Failure) in
+                            try self.readPage(from: from, maxRecords: count)
+                        })
+                }
+            }
+            let page = try result.get()
+            guard page.nextOffset > next else { break }
+            entries += page.entries.filter { $0.offset < offsets.upperBound }
+            next = page.nextOffset
+        }
+        return entries
+    }
+}

@@ -1,0 +1,30 @@
+import Controller
+import Essentials
+import HashTreeCollections
+import Identity
+import Metadata
+import NodeCore
+
+/// Feature levels.
+extension AdminService {
+    func describeFeatures(_ call: ServiceCall<[FeatureDescription]>) {
+        read(call) { [controller, quorum] image throws(Failure) in
+            // Which levels a node supports is not in the log: nodes tell the active controller only.
+            guard let state = controller.leadership?.state else { throw controller.notController() }
+            return state.describeFeatures(heard: quorum.heardLevels).map { feature in
+                var feature = feature
+                feature.finalizedLevel = image.features[feature.name]
+                return feature
+            }
+        }
+    }
+
+    func updateFeatures(
+        _ updates: [FeatureUpdate], validateOnly: Bool, _ call: ServiceCall<[FeatureDescription]>
+    ) {
+        let heard = quorum.heardLevels
+        decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
+            try state.updateFeatures(updates, heard: heard, saltKey: .random(count: 32))
+        }
+    }
+}

@@ -1,0 +1,55 @@
+import Controller
+import Essentials
+import Metadata
+import NodeCore
+
+/// How busy brokers and partitions are.
+extension AdminService {
+    private static let maxPartitions = 10_000
+
+    /// - Parameters:
+    ///   - partitions: how many to name, the busiest first.
+    ///   - topics: only partitions of these; of all if empty.
+    func describeLoad(
+        partitions: Int, topics: Set<String>, _ call: ServiceCall<LoadDescription>
+    ) {
+        controller.read { [controller] result in
+            do throws(Failure) {
+                let image = try result.get()
+                guard let state = controller.leadership?.state else {
+                    throw controller.notController()
+                }
+                let now = SystemClock.now
+                let load = state.balance.load
+                let balancing = state.balanceSentence(now: now)
+                // Elsewhere, as there may be very many partitions.
+                Task.detached {
+                    call.succeed(
+                        LoadDescription(
+                            brokers: load.brokers(in: image),
+                            partitions: load.busiest(
+                                min(partitions, Self.maxPartitions), of: topics, in: image),
+                            balancing: balancing, time: now))
+                }
+            } catch {
+                call.fail(error)
+            }
+        }
+    }
+
+    /// Answers with the moves that would give every replica of these brokers to others.
+    func planDrain(of brokers: Set<NodeID>, _ call: ServiceCall<[ReassignmentPlanner.Move]>) {
+        controller.read { [self] result in
+            do throws(Failure) {
+                let image = try result.get()
+                guard let load = controller.leadership?.state.balance.load else {
+                    throw controller.notController()
+                }
+                let problem = BalanceProblem(image: image, load: load)
+                inTurn(call) { () async throws(Failure) in try problem.drain(brokers) }
+            } catch {
+                call.fail(error)
+            }
+        }
+    }
+}

@@ -1,0 +1,23 @@
+import Controller
+import Essentials
+import NodeCore
+
+/// Where partitions are, and who leads them.
+extension AdminService {
+    func reassign(
+        _ wishes: [ReassignmentRequest], validateOnly: Bool,
+        _ call: ServiceCall<[ReassignmentOutcome]>
+    ) {
+        decide(call, validateOnly: validateOnly) { state, now throws(Failure) in
+            let result = try state.reassign(wishes)
+            if !validateOnly, result.reply.contains(where: { $0.refusal == nil }) {
+                state.restAfterOperator(now: now)
+            }
+            return result
+        }
+    }
+
+    func electLeaders(_ request: ElectionRequest, _ call: ServiceCall<[ElectionOutcome]>) {
+        decide(call) { state, _ throws(Failure) in try state.electLeaders(request) }
+    }
+}

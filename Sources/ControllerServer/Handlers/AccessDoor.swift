@@ -1,0 +1,117 @@
+import Access
+import AccessProtos
+import Configuration
+import Controller
+import Essentials
+import Identity
+import Metadata
+package import NodeCore
+package import RPC
+
+/// `millrace.v1.Access`, as far as a broker does more than pass calls on.
+package enum AccessDoor {
+    package static func register(
+        _ security: NodeSecurity, cluster: ClusterService, spread: MetadataSpread,
+        in router: inout Router
+    ) {
+        let access = AccessService(security)
+        router.unary(MethodPath.access + "AlterAccess") {
+            (request: WireAlterAccessRequest, context) in
+            let answer: WireAlterAccessResponse = try await cluster.send(
+                request, to: context.path, timeout: .seconds(10), for: context.caller)
+            // A client that is refused does not try again, so a new user or rule has to be known everywhere.
+            await spread.untilAllKnow()
+            return answer
+        }
+        router.unary(MethodPath.access + "ExplainAccess") {
+            (request: WireExplainAccessRequest, context) in
+            let verdict = try access.explain(
+                request.operation, on: (request.resourceType, request.resourceName),
+                user: request.user, host: request.host, for: context.caller)
+            var answer = WireExplainAccessResponse()
+            answer.allowed = verdict.allows
+            answer.reason = verdict.reason
+            answer.authorization = access.mode.rawValue
+            return answer
+        }
+        router.unary(MethodPath.access + "DescribeUsage") {
+            (_: WireDescribeUsageRequest, context) in
+            var answer = WireDescribeUsageResponse()
+            answer.clients = try access.clients(for: context.caller).map { name, totals, throttle in
+                var client = WireDescribeUsageResponse.Client()
+                client.user = name.user
+                client.clientID = name.id
+                client.producedBytes = totals.producedBytes
+                client.fetchedBytes = totals.fetchedBytes
+                client.requests = totals.requests
+                client.throttledBy = throttle?.quota.description ?? ""
+                return client
+            }
+            return answer
+        }
+        router.unary(MethodPath.access + "DescribeDenials") {
+            (_: WireDescribeDenialsRequest, context) in
+            var answer = WireDescribeDenialsResponse()
+            answer.denials = try access.recentRefusals(for: context.caller).map { refusal in
+                var denial = WireDescribeDenialsResponse.Denial()
+                denial.timestamp = refusal.timestamp
+                denial.user = refusal.caller.principal.name
+                denial.host = refusal.caller.host
+                denial.event = refusal.event
+                denial.reason = refusal.reason
+                return denial
+            }
+            return answer
+        }
+        // Strangers may call this, so it takes no more than an empty request needs.
+        router.serve(MethodPath.access + "DescribeCaller", maxRequestBytes: 4_096) {
+            call throws(Failure) in
+            _ = try call.decode(WireDescribeCallerRequest.self)
+            call.respond(describe(call.caller, by: security.authenticator, access))
+        }
+    }
+
+    private static func describe(
+        _ caller: Caller, by authenticator: Authenticator, _ access: AccessService
+    ) -> WireDescribeCallerResponse {
+        var answer = WireDescribeCallerResponse()
+        answer.user = caller.principal.name
+        answer.proof =
+            switch caller.proof {
+            case .unproved: ""
+            case .certificate: "certificate"
+            case .password: "password"
+            case .token: "token"
+            case .node: "node"
+            }
+        answer.authorization = access.mode.rawValue
+        answer.mustSignIn = authenticator.mustSignIn(caller)
+        if authenticator.securityProtocol(of: caller).usesTLS {
+            answer.signIn = authenticator.tokens == nil ? ["password"] : ["password", "token"]
+        }
+        if !answer.mustSignIn {
+            answer.clusterOperations = access.clusterOperations(of: caller).map(\.name)
+        }
+        return answer
+    }
+}
+
+extension AdminDoor {
+    static let access = [
+        AdminMethod("Access/AlterAccess") {
+            (request: WireAlterAccessRequest, admin, call: ServiceCall<Void>) throws(Failure) in
+            let changes = try request.changes.map { wire throws(Failure) in try AccessChange(wire) }
+            admin.decide(call, validateOnly: request.validateOnly) { state, _ throws(Failure) in
+                try state.alterAccess(changes, saltKey: .random(count: 32))
+            }
+        } answer: { _ in
+            WireAlterAccessResponse()
+        },
+        AdminMethod("Access/DescribeAccess") {
+            (_: WireDescribeAccessRequest, admin, call: ServiceCall<AccessImage>) in
+            admin.read(call) { $0.access }
+        } answer: {
+            WireDescribeAccessResponse($0)
+        },
+    ]
+}

@@ -1,0 +1,78 @@
+import AdminProtos
+import Controller
+import Essentials
+import Metadata
+import NodeCore
+import Raft
+
+extension AdminDoor {
+    static let cluster = [
+        AdminMethod("Admin/DescribeCluster") {
+            (_: WireDescribeClusterRequest, admin, call: ServiceCall<ClusterMembers>) in
+            admin.describeCluster(call)
+        } answer: { members in
+            var answer = WireDescribeClusterResponse()
+            answer.clusterID = members.clusterID
+            answer.activeController = members.activeController.rawValue
+            answer.nodes = members.voters.map { voter in
+                var node = WireClusterNode()
+                node.id = voter.id.rawValue
+                node.role = "controller"
+                node.host = voter.host
+                node.port = Int32(clamping: voter.port)
+                return node
+            }
+            answer.nodes += members.image.brokerDescriptions
+            return answer
+        },
+        AdminMethod("Admin/UnregisterBroker") {
+            (request: WireUnregisterBrokerRequest, admin, call: ServiceCall<Void>)
+                throws(Failure) in
+            guard request.hasID else {
+                throw Failure(.invalidRequest, "say which broker: `id` is missing")
+            }
+            admin.unregisterBroker(NodeID(request.id), call)
+        } answer: { _ in
+            WireUnregisterBrokerResponse()
+        },
+    ]
+
+    static let features = [
+        AdminMethod("Admin/DescribeFeatures") {
+            (_: WireDescribeFeaturesRequest, admin, call: ServiceCall<[FeatureDescription]>) in
+            admin.describeFeatures(call)
+        } answer: { features in
+            var answer = WireDescribeFeaturesResponse()
+            answer.features = features.map { WireFeatureDescription($0) }
+            return answer
+        },
+        AdminMethod("Admin/UpdateFeatures") {
+            (request: WireUpdateFeaturesRequest, admin, call: ServiceCall<[FeatureDescription]>)
+                throws(Failure) in
+            guard !request.updates.isEmpty else {
+                throw Failure(
+                    .invalidRequest, "say which features to update: `updates` is empty")
+            }
+            let updates = request.updates.map {
+                FeatureUpdate(name: $0.name, level: $0.hasLevel ? $0.level : nil)
+            }
+            admin.updateFeatures(updates, validateOnly: request.validateOnly, call)
+        } answer: { features in
+            var answer = WireUpdateFeaturesResponse()
+            answer.features = features.map { WireFeatureDescription($0) }
+            return answer
+        },
+    ]
+}
+
+extension WireFeatureDescription {
+    fileprivate init(_ feature: FeatureDescription) {
+        self.init()
+        name = feature.name
+        if let level = feature.finalizedLevel { finalizedLevel = level }
+        if let levels = feature.supportedLevels {
+            minSupportedLevel = levels.lowerBound
+            maxSupportedLevel = levels.upperBound
+        }
+    }
+}

@@ -1,0 +1,39 @@
+import AdminProtos
+import Controller
+import Essentials
+import NodeCore
+
+extension AdminDoor {
+    static let load = [
+        AdminMethod("Admin/DescribeLoad") {
+            (request: WireDescribeLoadRequest, admin, call: ServiceCall<LoadDescription>) in
+            admin.describeLoad(
+                partitions: Int(request.partitions), topics: Set(request.topics), call)
+        } answer: { load in
+            WireDescribeLoadResponse(load)
+        },
+        AdminMethod("Admin/PlanDrain") {
+            (
+                request: WirePlanDrainRequest, admin,
+                call: ServiceCall<[ReassignmentPlanner.Move]>
+            ) throws(Failure) in
+            guard !request.brokers.isEmpty else {
+                throw Failure(.invalidRequest, "name the `brokers` that are to be emptied")
+            }
+            admin.planDrain(of: Set(request.brokers.map { NodeID($0) }), call)
+        } answer: { moves in
+            var answer = WirePlanDrainResponse()
+            answer.moves = moves.map { move in
+                var wire = WirePlanDrainResponse.Move()
+                wire.topic = move.topic
+                wire.partition = move.partition
+                wire.replicas = move.to.map(\.rawValue)
+                wire.from = move.from.map(\.rawValue)
+                wire.bytes = move.bytes &* Int64(move.added.count)
+                return wire
+            }
+            answer.bytes = answer.moves.reduce(0) { $0 &+ $1.bytes }
+            return answer
+        },
+    ]
+}

@@ -1,0 +1,90 @@
+import AdminProtos
+import Essentials
+import Metadata
+import NodeCore
+import Quorum
+
+extension AdminDoor {
+    static let metadata = [
+        AdminMethod("Quorum/ShowMetadata") {
+            (
+                request: WireShowMetadataRequest, admin,
+                call: ServiceCall<MetadataExcerpt>
+            ) throws(Failure) in
+            guard request.path.isEmpty || request.path.hasPrefix("/") else {
+                throw Failure(
+                    .invalidRequest,
+                    "a path begins with '/': /\(request.path) instead of \(request.path)")
+            }
+            admin.showMetadata(at: request.path.isEmpty ? "/" : request.path, call)
+        } answer: { excerpt in
+            var answer = WireShowMetadataResponse()
+            answer.path = excerpt.path
+            answer.offset = excerpt.offset.rawValue
+            switch excerpt.node {
+            case .directory(let entries): answer.entries = entries
+            case .value(let json): answer.value = json
+            }
+            return answer
+        },
+        AdminMethod("Admin/DescribeChanges") {
+            (request: WireDescribeChangesRequest, admin, call: ServiceCall<ChangesPage>) in
+            admin.describeChanges(
+                before: request.hasBeforeOffset ? Offset(request.beforeOffset) : .max,
+                maxChanges: Int(request.maxChanges), call)
+        } answer: { page in
+            var answer = WireDescribeChangesResponse()
+            answer.changes = page.changes.map { change in
+                var wire = WireClusterChange()
+                wire.offset = change.offset.rawValue
+                wire.timestamp = change.timestamp
+                wire.kind = change.kind.rawValue
+                wire.sentence = change.sentence
+                wire.topic = change.topic ?? ""
+                if let node = change.node { wire.node = node.rawValue }
+                wire.isTrouble = change.isTrouble
+                return wire
+            }
+            if let next = page.nextBefore { answer.nextBeforeOffset = next.rawValue }
+            return answer
+        },
+        AdminMethod("Quorum/DumpMetadata") {
+            (request: WireDumpMetadataRequest, admin, call: ServiceCall<QuorumLogPage>) in
+            admin.dumpMetadata(
+                from: request.hasFromOffset ? Offset(request.fromOffset) : nil,
+                maxRecords: Int(request.maxRecords), call)
+        } answer: { page in
+            var answer = WireDumpMetadataResponse()
+            answer.records = page.entries.map { WireDumpedRecord($0) }
+            answer.nextOffset = page.nextOffset.rawValue
+            answer.highWatermark = page.highWatermark.rawValue
+            answer.logStartOffset = page.logStartOffset.rawValue
+            return answer
+        },
+    ]
+}
+
+extension WireDumpedRecord {
+    fileprivate init(_ entry: MetadataLogEntry) {
+        self.init()
+        offset = entry.offset.rawValue
+        epoch = entry.epoch.rawValue
+        timestamp = entry.timestamp
+        switch entry.content {
+        case .control(let name, let json):
+            type = name
+            value = json
+        case .record(let bytes):
+            do throws(MetadataError) {
+                let record = try MetadataRecord(decoding: bytes)
+                type = record.typeName
+                value = record.json
+            } catch {
+                // A committed record that can't be read stops a node. Whoever looks for the reason has to get
+                // the records around it, so the answer must not fail as well.
+                type = "unreadable"
+                value = "{}"
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+import AdminProtos
+import Controller
+import Essentials
+import NodeCore
+
+extension AdminDoor {
+    static let partitions = [
+        AdminMethod("Admin/AlterPartitionReassignments") {
+            (
+                request: WireAlterPartitionReassignmentsRequest, admin,
+                call: ServiceCall<[ReassignmentOutcome]>
+            ) throws(Failure) in
+            let wishes = try request.reassignments.map { wish throws(Failure) in
+                ReassignmentRequest(
+                    topic: wish.topic, partition: wish.partition,
+                    replicas: wish.replicas.map { NodeID($0) },
+                    pinning: try ReassignmentRequest.Pinning(wish.pinning))
+            }
+            admin.reassign(wishes, validateOnly: request.validateOnly, call)
+        } answer: { outcomes in
+            var answer = WireAlterPartitionReassignmentsResponse()
+            var messages = ErrorMessageBudget()
+            answer.results = outcomes.map { outcome in
+                var result = WireAlterPartitionReassignmentsResponse.Result()
+                result.topic = outcome.partition.topic
+                result.partition = outcome.partition.partition
+                if let refusal = outcome.refusal {
+                    result.error = (refusal.code ?? .unknownServerError).name
+                    result.errorMessage = messages.limit(refusal.message)
+                }
+                return result
+            }
+            return answer
+        },
+        AdminMethod("Admin/ElectLeaders") {
+            (
+                request: WireElectLeadersRequest, admin, call: ServiceCall<[ElectionOutcome]>
+            ) throws(Failure) in
+            admin.electLeaders(try ElectionRequest(request), call)
+        } answer: { outcomes in
+            var answer = WireElectLeadersResponse()
+            var messages = ErrorMessageBudget()
+            answer.results = outcomes.map { outcome in
+                var result = WireElectLeadersResponse.Result()
+                result.topic = outcome.partition.topic
+                result.partition = outcome.partition.partition
+                if let refusal = outcome.refusal {
+                    result.error = (refusal.code ?? .unknownServerError).name
+                    result.errorMessage = messages.limit(refusal.message)
+                }
+                if let leader = outcome.leader { result.leader = leader.rawValue }
+                return result
+            }
+            return answer
+        },
+    ]
+}
+
+extension ReassignmentRequest.Pinning {
+    fileprivate init(_ wire: WireAlterPartitionReassignmentsRequest.Pinning) throws(Failure) {
+        switch wire {
+        case .pin: self = .pin
+        case .keep: self = .keep
+        case .release: self = .release
+        case .UNRECOGNIZED(let number):
+            throw Failure(
+                .invalidRequest, "there is no pinning \(number); use PIN, KEEP or UNPIN")
+        }
+    }
+}
+
+extension ElectionRequest {
+    fileprivate init(_ wire: WireElectLeadersRequest) throws(Failure) {
+        for topic in wire.topics { try checkLength(ofTopicName: topic.topic) }
+        let kind: Kind
+        switch wire.electionType {
+        case .preferred: kind = .preferred
+        case .unclean: kind = .unclean
+        case .UNRECOGNIZED(let number):
+            throw Failure(.invalidRequest, "there is no election of type \(number)")
+        }
+        self.init(
+            kind: kind,
+            partitions: wire.topics.flatMap { topic in
+                topic.partitions.map { Partition(topic: topic.topic, partition: $0) }
+            })
+        for end in wire.logEnds {
+            logEnds[Partition(topic: end.topic, partition: end.partition), default: [:]][
+                NodeID(end.brokerID)] = LogEnd(
+                    epoch: LeaderEpoch(end.lastLeaderEpoch), offset: Offset(end.logEndOffset))
+        }
+        // Nothing named is everything, which nobody may ask for by an empty list of partitions.
+        guard !partitions.isEmpty || wire.topics.isEmpty else {
+            throw Failure(.invalidRequest, "say which partitions of the topics")
+        }
+    }
+}

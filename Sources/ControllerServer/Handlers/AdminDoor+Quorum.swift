@@ -1,0 +1,106 @@
+import AdminProtos
+import Essentials
+import Metadata
+import NodeCore
+import Quorum
+import Raft
+
+extension AdminDoor {
+    static let quorum = [
+        AdminMethod("Quorum/DescribeQuorum") {
+            (_: WireDescribeQuorumRequest, admin, call: ServiceCall<QuorumDescription>) in
+            admin.describeQuorum(call)
+        } answer: {
+            WireDescribeQuorumResponse($0)
+        },
+        AdminMethod("Quorum/AddVoter") {
+            (request: WireAddVoterRequest, admin, call: ServiceCall<[Voter]>) throws(Failure) in
+            try addVoter(request, isDryRun: false, admin, call)
+        } answer: { voters in
+            var answer = WireAddVoterResponse()
+            answer.voters = voters.map { WireQuorumReplica($0) }
+            return answer
+        },
+        AdminMethod("Quorum/RemoveVoter") {
+            (request: WireRemoveVoterRequest, admin, call: ServiceCall<[Voter]>)
+                throws(Failure) in
+            try removeVoter(request, isDryRun: false, admin, call)
+        } answer: { voters in
+            var answer = WireRemoveVoterResponse()
+            answer.voters = voters.map { WireQuorumReplica($0) }
+            return answer
+        },
+        AdminMethod("Quorum/ValidateVoterChange") {
+            (request: WireValidateVoterChangeRequest, admin, call: ServiceCall<[Voter]>)
+                throws(Failure) in
+            switch request.change {
+            case .add(let add): try addVoter(add, isDryRun: true, admin, call)
+            case .remove(let remove): try removeVoter(remove, isDryRun: true, admin, call)
+            case nil: throw Failure(.invalidRequest, "say which change: `add` or `remove`")
+            }
+        } answer: { voters in
+            var answer = WireValidateVoterChangeResponse()
+            answer.voters = voters.map { WireQuorumReplica($0) }
+            return answer
+        },
+        AdminMethod("Quorum/TransferLeadership") {
+            (
+                request: WireTransferLeadershipRequest, admin,
+                call: ServiceCall<(leader: NodeID, epoch: LeaderEpoch)>
+            ) in
+            admin.transferLeadership(to: request.hasTo ? NodeID(request.to) : nil, call)
+        } answer: { elected in
+            var answer = WireTransferLeadershipResponse()
+            answer.leaderID = elected.leader.rawValue
+            answer.leaderEpoch = elected.epoch.rawValue
+            return answer
+        },
+    ]
+
+    private static func addVoter(
+        _ request: WireAddVoterRequest, isDryRun: Bool, _ admin: AdminService,
+        _ call: ServiceCall<[Voter]>
+    ) throws(Failure) {
+        guard request.hasID else {
+            throw Failure(.invalidRequest, "say which controller: `id` is missing")
+        }
+        admin.addVoter(
+            NodeID(request.id), directory: try directoryID(request.directoryID),
+            host: request.host, port: Int(request.port),
+            options: VoterChangeOptions(isForced: request.force, isDryRun: isDryRun), call)
+    }
+
+    private static func removeVoter(
+        _ request: WireRemoveVoterRequest, isDryRun: Bool, _ admin: AdminService,
+        _ call: ServiceCall<[Voter]>
+    ) throws(Failure) {
+        guard request.hasID else {
+            throw Failure(.invalidRequest, "say which controller: `id` is missing")
+        }
+        admin.removeVoter(
+            NodeID(request.id), directory: try directoryID(request.directoryID),
+            options: VoterChangeOptions(isForced: request.force, isDryRun: isDryRun), call)
+    }
+
+    /// - Returns: `nil` for an empty text.
+    private static func directoryID(_ text: String) throws(Failure) -> DirectoryID? {
+        if text.isEmpty { return nil }
+        guard let id = DirectoryID(text), id != .zero else {
+            throw Failure(
+                .invalidRequest,
+                "directory_id '\(text)' is none; `millrace storage info` shows it on the node itself"
+            )
+        }
+        return id
+    }
+}
+
+extension WireQuorumReplica {
+    fileprivate init(_ voter: Voter) {
+        self.init()
+        id = voter.id.rawValue
+        directoryID = voter.directory?.description ?? ""
+        host = voter.host
+        port = Int32(clamping: voter.port)
+    }
+}

@@ -1,0 +1,56 @@
+import Controller
+import Essentials
+import NodeCore
+import PeerProtos
+package import RPC
+import SwiftProtobuf
+
+/// `millrace.internal.v1.Controller`: what brokers ask of the active controller.
+package enum ControllerDoor {
+    package static func register(_ controller: ControllerService, in router: inout Router) {
+        router.serve(MethodPath.registerBroker) { call throws(Failure) in
+            controller.register(
+                try RegistrationRequest(try call.decode(WireRegisterBrokerRequest.self)),
+                over: call,
+                call.answering(mayBePassedOn: false) { WireRegisterBrokerResponse($0) })
+        }
+        router.serve(MethodPath.heartbeat) { call throws(Failure) in
+            controller.heartbeat(
+                HeartbeatRequest(try call.decode(WireHeartbeatRequest.self)), over: call,
+                call.answering(mayBePassedOn: false) { WireHeartbeatResponse($0) })
+        }
+        router.serve(MethodPath.alterPartition, maxRequestBytes: Router.partitionList) {
+            call throws(Failure) in
+            controller.alterPartition(
+                try AlterPartitionRequest(try call.decode(WireAlterPartitionRequest.self)),
+                call.answering(mayBePassedOn: false) { WireAlterPartitionResponse($0) })
+        }
+        router.serve(MethodPath.reportReplicas, maxRequestBytes: Router.partitionList) {
+            call throws(Failure) in
+            let report = try ReplicaReport(try call.decode(WireReportReplicasRequest.self))
+            controller.report(
+                report,
+                call.answering(mayBePassedOn: false) { WireReportReplicasResponse($0, to: report) })
+        }
+        router.serve(MethodPath.reportLoad, maxRequestBytes: Router.partitionList) {
+            call throws(Failure) in
+            let wantsAll = try controller.takeLoad(
+                try LoadReport(try call.decode(WireReportLoadRequest.self)))
+            var answer = WireReportLoadResponse()
+            answer.wantsAll = wantsAll
+            call.respond(answer)
+        }
+        router.serve(MethodPath.allocateProducerIDs) { call throws(Failure) in
+            let request = try call.decode(WireAllocateProducerIdsRequest.self)
+            controller.allocateProducerIDs(
+                broker: NodeID(request.brokerID), epoch: BrokerEpoch(request.brokerEpoch),
+                call.answering(mayBePassedOn: false) { block in
+                    WireAllocateProducerIdsResponse.with {
+                        ($0.firstProducerID, $0.count) = (block.first, block.count)
+                    }
+                })
+        }
+    }
+}
+
+extension ServerCall: BrokerConnection {}

@@ -1,0 +1,234 @@
+import Access
+import AdminProtos
+import BrokerServices
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NodeCore
+
+/// `DeleteTopics`, `CreatePartitions`, `DeleteRecords` and `DescribeTopicPartitions`.
+extension KafkaAdmin {
+    func deleteTopics(
+        _ request: Kafka.DeleteTopics.Request, _ context: KafkaContext
+    ) async -> Kafka.DeleteTopics.Response {
+        let named = request.topicNames.map { Kafka.DeleteTopics.Request.Topic(name: $0) }
+        return await delete(context.version >= 6 ? request.topics : named, for: context.caller)
+    }
+
+    func describeTopicPartitions(
+        _ request: Kafka.DescribeTopicPartitions.Request,
+        for call: KafkaCall<Kafka.DescribeTopicPartitions>
+    ) {
+        call.respond(
+            .init(to: request, in: metadata) {
+                services.metadata.visibility(for: call.caller).operations(on: .topic($0))
+            })
+    }
+
+    private func delete(
+        _ topics: [Kafka.DeleteTopics.Request.Topic], for caller: Caller
+    ) async -> Kafka.DeleteTopics.Response {
+        var response = Kafka.DeleteTopics.Response()
+        // The controller may take a while. Whoever has given up meanwhile may have had the topic deleted elsewhere, and
+        // made a new one of the same name: so what is deleted is what has the name now.
+        if topics.contains(where: { find($0) == nil }) { await spread.untilAllKnow() }
+        let found = topics.map { find($0) }
+        for (topic, known) in zip(topics, found) where !Task.isCancelled {
+            var answer = Kafka.DeleteTopics.Response.Topic(name: topic.name, topicID: topic.topicID)
+            do throws(Failure) {
+                if let name = known?.name ?? topic.name {
+                    try services.cluster.authorize(
+                        .deleteTopic(name, isNamed: topic.topicID == .zero), of: caller)
+                }
+                guard let known else {
+                    if services.metadata.standing().isFenced {
+                        throw Failure(
+                            .requestTimedOut,
+                            "this broker may not have heard of the topic yet; try again in a moment"
+                        )
+                    }
+                    guard topic.topicID == .zero else {
+                        throw Failure(.unknownTopicID, "there is no topic \(topic.topicID)")
+                    }
+                    throw Failure(
+                        .unknownTopicOrPartition, "there is no topic '\(topic.name ?? "")'")
+                }
+                answer.name = known.name
+                var request = WireDeleteTopicRequest()
+                request.name = known.name
+                request.topicID = known.id.description
+                let deleted: WireDeleteTopicResponse = try await ask(
+                    "Admin/DeleteTopic", request, for: caller)
+                answer.topicID = TopicID(deleted.topicID) ?? topic.topicID
+            } catch {
+                (answer.error, answer.errorMessage) = error.kafkaAnswer
+            }
+            response.topics.append(answer)
+        }
+        await spread.untilAllKnow()
+        return response
+    }
+
+    private func find(_ topic: Kafka.DeleteTopics.Request.Topic) -> TopicImage? {
+        topic.topicID == .zero
+            ? metadata.topic(named: topic.name ?? "") : metadata.topics[topic.topicID]
+    }
+
+    func createPartitions(
+        _ request: Kafka.CreatePartitions.Request, _ context: KafkaContext
+    ) async -> Kafka.CreatePartitions.Response {
+        let caller = context.caller
+        var response = Kafka.CreatePartitions.Response()
+        let image = metadata
+        // Topics that the caller may not describe are left out, so that the sum reveals nothing about them.
+        let added = request.topics.reduce(0) { sum, topic in
+            guard let known = image.topic(named: topic.name),
+                services.metadata.visibility(for: caller).includes(.topic(topic.name))
+            else { return sum }
+            return sum + max(0, Int(topic.partitionCount) - known.partitions.count)
+        }
+        let refusal = Failure(partitionsInRequest: added)
+        for topic in request.topics where !Task.isCancelled {
+            var answer = Kafka.CreatePartitions.Response.Result(name: topic.name)
+            do throws(Failure) {
+                if let refusal { throw refusal }
+                var growth = WireCreatePartitionsRequest()
+                growth.name = topic.name
+                growth.partitions = topic.partitionCount
+                growth.validateOnly = request.validateOnly
+                growth.assignments = (topic.assignments ?? []).map { assignment in
+                    var wire = WireReplicaAssignment()
+                    wire.replicas = assignment.brokerIDs
+                    return wire
+                }
+                let grown: WireCreatePartitionsResponse = try await ask(
+                    "Admin/CreatePartitions", growth, for: caller)
+                // Clients of this protocol are told when there is nothing to do.
+                guard grown.created > 0 else {
+                    throw Failure(
+                        .invalidPartitions,
+                        "topic '\(topic.name)' has \(grown.partitions) partitions already")
+                }
+            } catch {
+                (answer.error, answer.errorMessage) = error.kafkaAnswer
+            }
+            response.results.append(answer)
+        }
+        await spread.untilAllKnow()
+        return response
+    }
+
+    func deleteRecords(
+        _ request: Kafka.DeleteRecords.Request, for call: KafkaCall<Kafka.DeleteRecords>
+    ) {
+        typealias Response = Kafka.DeleteRecords.Response
+        let timeout = Duration.milliseconds(max(0, request.timeoutMilliseconds))
+        // What is said last of a partition counts, and has the only answer.
+        var offsets: [PartitionName: Int64] = [:]
+        for topic in request.topics {
+            for partition in topic.partitions {
+                let name = PartitionName(topic: topic.name, partition: partition.partition)
+                offsets[name] = partition.offset
+            }
+        }
+        let partitions = offsets.keys.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) }
+        let deletions = partitions.map { name in
+            let offset = offsets[name] ?? -1
+            return DeleteRecordsRequest(
+                partition: name, before: offset == -1 ? nil : Offset(offset), timeout: timeout)
+        }
+        services.partitions.performAll(
+            deletions,
+            call.forService { result in
+                var outcomes = ((try? result.get()) ?? []).makeIterator()
+                var response = Response()
+                for name in partitions {
+                    var answer = Response.Topic.Partition(
+                        partition: name.partition, lowWatermark: -1)
+                    switch outcomes.next() {
+                    case .success(let start)?: answer.lowWatermark = start.rawValue
+                    case .failure(let failure)?: answer.error = failure.kafkaCode
+                    case nil: answer.error = .requestTimedOut
+                    }
+                    if response.topics.last?.name != name.topic {
+                        response.topics.append(Response.Topic(name: name.topic))
+                    }
+                    response.topics[response.topics.count - 1].partitions.append(answer)
+                }
+                call.respond(response)
+            })
+    }
+}
+
+extension Kafka.DescribeTopicPartitions.Response {
+    /// The most partitions on one page.
+    private static let maxPage = 2_000
+
+    /// One page of the topics by name; the next one begins at its cursor.
+    ///
+    /// - Parameter operations: what the caller may do with a topic, as `Visibility.operations` tells it.
+    init(
+        to request: Kafka.DescribeTopicPartitions.Request, in image: MetadataImage,
+        operations: (String) -> Int32
+    ) {
+        self.init()
+        let wanted =
+            request.topics.isEmpty
+            ? Set(image.topicIDs.keys) : Set(request.topics.map(\.name))
+        let start = request.cursor
+        var room = min(max(1, Int(request.responsePartitionLimit)), Self.maxPage)
+        for name in wanted.sorted() where name >= start?.name ?? "" {
+            let allowed = operations(name)
+            guard allowed & 1 << Int32(AccessOperation.describe.rawValue) != 0 else {
+                if !request.topics.isEmpty {
+                    topics.append(Topic(error: .topicAuthorizationFailed, name: name))
+                }
+                continue
+            }
+            guard let topic = image.topic(named: name) else {
+                topics.append(Topic(error: .unknownTopicOrPartition, name: name))
+                continue
+            }
+            let first = name == start?.name ? max(0, Int(start?.partition ?? 0)) : 0
+            let rest = min(first, topic.partitions.count)..<topic.partitions.count
+            let page = rest.prefix(room)
+            if !page.isEmpty || rest.isEmpty {
+                topics.append(Topic(topic, page, in: image, operations: allowed))
+            }
+            room -= page.count
+            if page.count < rest.count {
+                nextCursor = Cursor(name: name, partition: Int32(page.upperBound))
+                return
+            }
+        }
+    }
+}
+
+extension Kafka.DescribeTopicPartitions.Response.Topic {
+    fileprivate init(
+        _ topic: TopicImage, _ numbers: Range<Int>, in image: MetadataImage, operations: Int32
+    ) {
+        self.init(
+            name: topic.name, topicID: topic.id, isInternal: InternalTopics.contains(topic.name),
+            partitions: numbers.map { number in
+                let state = topic.partitions[number]
+                return Partition(
+                    error: state.leader == nil ? .leaderNotAvailable : nil,
+                    partition: Int32(number), leaderID: state.leader?.rawValue ?? -1,
+                    leaderEpoch: state.leaderEpoch.rawValue,
+                    replicas: state.replicas.map(\.rawValue),
+                    inSyncReplicas: state.isr.map(\.rawValue),
+                    eligibleLeaders: state.eligibleLeaderReplicas.map(\.rawValue),
+                    lastKnownEligibleLeaders: [],
+                    offlineReplicas: image.unusableReplicas(of: state).map(\.rawValue))
+            }, topicAuthorizedOperations: operations)
+    }
+}
+
+extension MetadataImage {
+    /// The replicas whose brokers are gone, or can't use them.
+    func unusableReplicas(of state: PartitionState) -> [NodeID] {
+        state.replicas.filter { brokers[$0]?.fenced ?? true || state.offlineReplicas.contains($0) }
+    }
+}

@@ -1,0 +1,360 @@
+import Access
+import BrokerServices
+import Coordination
+import DataProtos
+import Essentials
+import FoundationEssentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import NodeCore
+import SwiftProtobuf
+
+/// Share groups (KIP-932): `ShareGroupHeartbeat`, `ShareFetch` and `ShareAcknowledge`.
+///
+/// Every worker is given all partitions of its topics. It asks their leaders for records, and each of those asks the group's
+/// coordinator, as a worker of the gRPC door does.
+struct KafkaShareGroups: Sendable {
+    private struct Member: Sendable {
+        var topics: [String] = []
+        var epoch: Int32 = 0
+        /// How many partitions of each topic it was told of.
+        var told: [TopicID: Int]?
+    }
+
+    private struct Session: Sendable {
+        /// Of the next request.
+        var epoch: Int32 = 0
+        var partitions: Set<TopicPartition> = []
+    }
+
+    /// What a worker says of some offsets.
+    private struct Acknowledgement {
+        var partition: TopicPartition
+        var first: Int64
+        var last: Int64
+        var types: [Int8]
+    }
+
+    let service: ShareGroupService
+    private let members = KafkaShareMembers<Member> { member in
+        member.topics.reduce(48 * (member.told?.count ?? 0)) { $0 + $1.footprint }
+    }
+    private let sessions = KafkaShareMembers<Session> { 32 * $0.partitions.capacity }
+
+    /// The most topics of a member, and partitions of a session.
+    private static let maxCount = 1_000
+
+    func shareGroupHeartbeat(
+        _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
+    ) {
+        do throws(Failure) {
+            call.respond(try heartbeat(request, for: call))
+        } catch {
+            call.respond(.init(error: error.groupCode, errorMessage: error.message))
+        }
+    }
+
+    private func admit(
+        _ group: String?, _ member: String?, to operation: GroupOperation = .consume,
+        of caller: Caller
+    ) throws(Failure) -> (String, String) {
+        let (group, member) = (group ?? "", member ?? "")
+        try service.authorize(GroupAccess(operation, group), of: caller)
+        try checkGroupName(group)
+        try checkMemberNames(member)
+        return (group, member)
+    }
+
+    // MARK: Members
+
+    private func heartbeat(
+        _ request: Kafka.ShareGroupHeartbeat.Request, for call: KafkaCall<Kafka.ShareGroupHeartbeat>
+    ) throws(Failure) -> Kafka.ShareGroupHeartbeat.Response {
+        let (group, id) = try admit(
+            request.groupID, request.memberID, to: .participate, of: call.caller)
+        let topics = request.subscribedTopicNames
+        guard
+            topics.map({ $0.count <= Self.maxCount && $0.allSatisfy { $0.utf8.count < 256 } })
+                ?? true
+        else {
+            throw Failure(
+                .invalidRequest,
+                "a worker reads at most \(Self.maxCount) topics, with names that topics can have")
+        }
+        try service.authorize(
+            GroupAccess(.participate, group, topics: topics ?? []), of: call.caller)
+        let (image, visibility) = (service.image, service.visibility(for: call.caller))
+        return try members.update(.init(group: group, member: id), now: call.eventLoop.now) {
+            known throws(Failure) in
+            var response = Kafka.ShareGroupHeartbeat.Response(
+                memberID: id, memberEpoch: -1, heartbeatIntervalMilliseconds: 2_000)
+            if request.memberEpoch <= 0 { known = request.memberEpoch == 0 ? Member() : nil }
+            guard request.memberEpoch >= 0 else { return response }
+            guard var member = known else {
+                throw Failure(.unknownMemberID, "this broker does not know the worker; join again")
+            }
+            member.topics = topics ?? member.topics
+            // A topic whose permission was revoked since the worker subscribed leaves its assignment.
+            let counts = Dictionary(
+                visibility.filter(member.topics) { .topic($0) }.compactMap {
+                    image.topic(named: $0)
+                }.map {
+                    ($0.id, $0.partitions.count)
+                }
+            ) { first, _ in first }
+            if counts != member.told {
+                (member.told, member.epoch) = (counts, max(1, member.epoch &+ 1))
+            }
+            // Until the worker names the epoch, it may not have heard of it.
+            if member.epoch != request.memberEpoch {
+                response.assignment = .init(
+                    topics: counts.sorted { $0.key < $1.key }.map {
+                        .init(topicID: $0.key, partitions: Array(0..<Int32(clamping: $0.value)))
+                    })
+            }
+            response.memberEpoch = member.epoch
+            known = member
+            return response
+        }
+    }
+
+    // MARK: Sessions
+
+    /// Takes the next request of a session into account.
+    ///
+    /// - Returns: the session's partitions.
+    private func advance(
+        _ group: String, _ member: String, epoch: Int32, adding: [TopicPartition] = [],
+        removing: [TopicPartition] = [], now: NIODeadline
+    ) throws(Failure) -> Set<TopicPartition> {
+        try sessions.update(.init(group: group, member: member), now: now) {
+            known throws(Failure) in
+            guard var session = epoch == 0 ? Session() : known else {
+                throw Failure(
+                    .shareSessionNotFound, "this broker has no session of the worker; open one")
+            }
+            guard epoch == session.epoch || epoch == -1 else {
+                throw Failure(
+                    .invalidShareSessionEpoch,
+                    "the session goes on with epoch \(session.epoch), not \(epoch)")
+            }
+            session.epoch = epoch == .max ? 1 : epoch + 1
+            session.partitions = session.partitions.union(adding).subtracting(removing)
+            guard session.partitions.count <= Self.maxCount else {
+                throw Failure(.invalidRequest, "a session has at most \(Self.maxCount) partitions")
+            }
+            known = epoch == -1 ? nil : session
+            return session.partitions
+        }
+    }
+
+    // MARK: Acknowledging
+
+    /// Tells the coordinator, and calls `next` with why what was said of a partition did not count.
+    private func acknowledge(
+        _ all: [Acknowledgement], _ group: String, _ member: String,
+        leaving left: Set<TopicPartition>,
+        for call: ServiceCall<some Sendable>,
+        then next: @escaping ([TopicPartition: Failure]) -> Void
+    ) {
+        let image = service.image
+        var request = WireAcknowledgeRequest.with { ($0.group, $0.worker) = (group, member) }
+        request.left = left.sorted().compactMap { id in
+            image.topics[id.topic].map { topic in
+                .with { ($0.topic, $0.partition) = (topic.name, id.partition) }
+            }
+        }
+        var partitions: [TopicPartition] = []
+        var refusals: [TopicPartition: Failure] = [:]
+        let verdicts: [Int8: WireVerdict] = [1: .accept, 2: .release, 3: .reject, 4: .renew]
+        for said in all {
+            let topic: String
+            switch service.topic(said.partition.topic, in: image, for: call.caller) {
+            case .success(let found): topic = found.name
+            case .failure(let error):
+                refusals[said.partition] = error
+                continue
+            }
+            guard said.first >= 0, said.last >= said.first, said.last - said.first < Int32.max,
+                said.types.count == 1 || Int64(said.types.count) == said.last - said.first + 1,
+                said.types.allSatisfy({ (0...4).contains($0) }),
+                partitions.count + said.types.count <= ShareGroupService.maxCount
+            else {
+                refusals[said.partition] = Failure(
+                    .invalidRequest, "an acknowledgement makes no sense")
+                continue
+            }
+            // Where there is no record, nothing was acquired.
+            for (index, type) in said.types.enumerated() where type != 0 {
+                partitions.append(said.partition)
+                request.verdicts.append(
+                    .with {
+                        ($0.topic, $0.partition) = (topic, said.partition.partition)
+                        $0.offset = said.first + Int64(index)
+                        $0.count = said.types.count == 1 ? Int32(said.last - said.first + 1) : 1
+                        $0.verdict = verdicts[type] ?? .unspecified
+                    })
+            }
+        }
+        guard !partitions.isEmpty || !left.isEmpty else { return next(refusals) }
+        service.acknowledge(
+            request,
+            call.part(mayBePassedOn: true) { result in
+                switch result {
+                case .failure(let error):
+                    for partition in partitions { refusals[partition] = error.forWorker }
+                case .success(let answer):
+                    for refused in answer.refused {
+                        guard let partition = partitions[checked: refused.index] else { continue }
+                        refusals[partition] = Failure(.invalidRecordState, refused.message)
+                    }
+                }
+                next(refusals)
+            })
+    }
+
+    func shareAcknowledge(
+        _ request: Kafka.ShareAcknowledge.Request, for call: KafkaCall<Kafka.ShareAcknowledge>
+    ) {
+        typealias Response = Kafka.ShareAcknowledge.Response
+        let answered: ServiceCall<Response> = call.forService { result in
+            switch result {
+            case .success(let response): call.respond(response)
+            case .failure(let error):
+                call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
+            }
+        }
+        do throws(Failure) {
+            let (group, member) = try admit(request.groupID, request.memberID, of: call.caller)
+            let wanted = try advance(
+                group, member, epoch: request.sessionEpoch, now: call.eventLoop.now)
+            let all = request.topics.flatMap { topic in
+                topic.partitions.flatMap { partition in
+                    partition.acknowledgements.map {
+                        Acknowledgement(
+                            partition: TopicPartition(
+                                topic: topic.topicID, partition: partition.partition),
+                            first: $0.firstOffset, last: $0.lastOffset, types: $0.types)
+                    }
+                }
+            }
+            acknowledge(
+                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [], for: answered
+            ) { refusals in
+                let topics = request.topics.map { topic in
+                    Response.Topic(
+                        topicID: topic.topicID,
+                        partitions: topic.partitions.map {
+                            let refusal = refusals[
+                                TopicPartition(topic: topic.topicID, partition: $0.partition)]
+                            return .init(
+                                partition: $0.partition, error: refusal?.kafkaCode,
+                                errorMessage: refusal?.message)
+                        })
+                }
+                answered.succeed(Response(topics: topics))
+            }
+        } catch {
+            answered.fail(error)
+        }
+    }
+
+    // MARK: Fetching
+
+    func shareFetch(_ request: Kafka.ShareFetch.Request, for call: KafkaCall<Kafka.ShareFetch>) {
+        let answered: ServiceCall<ShareAnswer> = call.forWaitingService { result in
+            switch result {
+            case .success(let answer): call.respond(answer.response)
+            case .failure(let error):
+                call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
+            }
+        }
+        var named: [TopicPartition] = []
+        var all: [Acknowledgement] = []
+        for topic in request.topics {
+            for partition in topic.partitions {
+                let id = TopicPartition(topic: topic.topicID, partition: partition.partition)
+                named.append(id)
+                all += partition.acknowledgements.map {
+                    Acknowledgement(
+                        partition: id, first: $0.firstOffset, last: $0.lastOffset, types: $0.types)
+                }
+            }
+        }
+        do throws(Failure) {
+            let (group, member) = try admit(request.groupID, request.memberID, of: call.caller)
+            let wanted = try advance(
+                group, member, epoch: request.sessionEpoch, adding: named,
+                removing: request.forgottenTopics.flatMap { topic in
+                    topic.partitions.map { TopicPartition(topic: topic.topicID, partition: $0) }
+                }, now: call.eventLoop.now)
+            acknowledge(
+                all, group, member, leaving: request.sessionEpoch == -1 ? wanted : [], for: answered
+            ) { refusals in
+                var answer = ShareAnswer()
+                for id in named {
+                    (answer[id].acknowledgeError, answer[id].acknowledgeErrorMessage) =
+                        refusals[id]?.kafkaAnswer ?? (nil, nil)
+                }
+                guard request.sessionEpoch >= 0, !request.isRenewal, request.maxRecords > 0 else {
+                    return answered.succeed(answer)
+                }
+                var acquire = WireAcquireRequest.with { ($0.group, $0.worker) = (group, member) }
+                acquire.maxRecords = request.maxRecords
+                acquire.maxWaitMs = request.maxWaitMilliseconds
+                // As in Kafka, unless the group's settings say otherwise.
+                acquire.start = .latest
+                self.acquire(acquire, from: wanted, into: answer, answered)
+            }
+        } catch {
+            answered.fail(error)
+        }
+    }
+
+    private func acquire(
+        _ request: WireAcquireRequest, from wanted: Set<TopicPartition>, into begun: ShareAnswer,
+        _ call: ServiceCall<ShareAnswer>
+    ) {
+        let image = service.image
+        var (request, answer, asked) = (request, begun, [TopicPartition]())
+        for id in wanted.sorted() {
+            let topic: TopicImage
+            switch service.topic(id.topic, in: image, for: call.caller) {
+            case .success(let found): topic = found
+            case .failure(let error):
+                (answer[id].error, answer[id].errorMessage) = error.kafkaAnswer
+                continue
+            }
+            guard image.partition(id) != nil else {
+                answer[id].error = .unknownTopicID
+                continue
+            }
+            asked.append(id)
+            request.partitions.append(
+                .with { ($0.topic, $0.partition) = (topic.name, id.partition) })
+        }
+        guard !asked.isEmpty else { return call.succeed(answer) }
+        service.acquire(
+            request,
+            call.part(mayBePassedOn: true) { result in
+                switch result {
+                case .success(let acquired):
+                    answer.add(acquired, in: image)
+                case .failure(let error):
+                    for id in asked {
+                        (answer[id].error, answer[id].errorMessage) = error.forWorker.kafkaAnswer
+                    }
+                }
+                call.succeed(answer)
+            })
+    }
+}
+
+extension Failure {
+    /// Workers know nothing of a coordinator behind the leader, and come again after this error.
+    fileprivate var forWorker: Failure {
+        isRetriable || code == nil ? Failure(.notLeaderOrFollower, message) : self
+    }
+}

@@ -1,0 +1,146 @@
+import BrokerServices
+import Coordination
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import NodeCore
+
+/// `FindCoordinator`: names the broker that a group's members, or a producer with transactions, talk to.
+struct KafkaCoordinators: Sendable {
+    private typealias Response = Kafka.FindCoordinator.Response
+
+    let groups: GroupService
+    let transactions: TransactionService
+
+    func findCoordinator(
+        _ request: Kafka.FindCoordinator.Request, for call: KafkaCall<Kafka.FindCoordinator>
+    ) {
+        let keys = call.version >= 4 ? request.coordinatorKeys : [request.key]
+        switch request.keyType {
+        case 0:
+            find(keys, among: groups.coordinators, for: call) { group throws(Failure) in
+                try groups.authorize(GroupAccess(.describe, group), of: call.caller)
+            }
+        case 1:
+            find(keys, among: transactions.coordinators, for: call) { id throws(Failure) in
+                try transactions.authorize(.describe(id: id), of: call.caller)
+            }
+        default:
+            let failure = Failure(
+                .invalidRequest,
+                "clients need no coordinators but those of groups and transactions")
+            answer(keys.map { Response.Coordinator(key: $0, failure) }, call)
+        }
+    }
+
+    private func find<State>(
+        _ keys: [String], among coordinators: Coordinators<State>,
+        for call: KafkaCall<Kafka.FindCoordinator>, authorize: (String) throws(Failure) -> Void
+    ) {
+        let denials = keys.map { key -> Failure? in
+            do throws(Failure) {
+                try authorize(key)
+                return nil
+            } catch {
+                return error
+            }
+        }
+        let allowed = zip(keys, denials).filter { $1 == nil }.map(\.0)
+        let plan = CoordinatorSearches(for: allowed, partitionCount: coordinators.leaders.count)
+        let whole: ServiceCall<[Result<BrokerRegistration, Failure>]> = call.forService { result in
+            let found = (try? result.get()) ?? []
+            answer(
+                zip(keys, denials).map { key, denial in
+                    switch denial.map(Result.failure) ?? plan.result(for: key, in: found) {
+                    case .success(let broker):
+                        Response.Coordinator(key: key, broker.seen(by: call.caller))
+                    case .failure(let failure): Response.Coordinator(key: key, failure)
+                    }
+                }, call)
+        }
+        let gathering = Gathering(count: plan.groups.count, for: whole)
+        let searches = plan.groups.indices.map { index in
+            ServiceCall<BrokerRegistration>(
+                from: call.caller, on: call.eventLoop, mayBePassedOn: true
+            ) {
+                gathering.take($0, at: index)
+            }
+        }
+        whole.whenCancelled { for search in searches { search.cancel() } }
+        for (group, search) in zip(plan.groups, searches) {
+            coordinators.findBroker(group, search)
+        }
+    }
+
+    private func answer(
+        _ coordinators: [Response.Coordinator], _ call: KafkaCall<Kafka.FindCoordinator>
+    ) {
+        var response = Response(coordinators: coordinators)
+        if let first = coordinators.first {
+            // Where earlier versions have the only one.
+            response.error = first.error
+            response.errorMessage = first.errorMessage
+            response.nodeID = first.nodeID
+            response.host = first.host
+            response.port = first.port
+        }
+        call.respond(response)
+    }
+}
+
+/// How the coordinators of many groups are found: one search is enough for all groups of the same partition.
+struct CoordinatorSearches: Sendable {
+    /// Those that are searched for.
+    private(set) var groups: [String] = []
+    /// Which of them stands for a partition.
+    private var indices: [Int32: Int] = [:]
+    private let partitionCount: Int
+
+    /// - Parameter partitionCount: 0 if the topic that groups are remembered in has yet to be made, for which one search
+    ///   is enough, too.
+    init(for keys: [String], partitionCount: Int) {
+        self.partitionCount = partitionCount
+        for key in keys {
+            let partition = partition(of: key)
+            guard indices[partition] == nil else { continue }
+            indices[partition] = groups.count
+            groups.append(key)
+        }
+    }
+
+    private func partition(of key: String) -> Int32 {
+        partitionCount > 0 ? coordinatingPartition(of: key, count: partitionCount) : 0
+    }
+
+    /// - Parameter found: what the searches for `groups` have found.
+    func result<Found>(
+        for key: String, in found: [Result<Found, Failure>]
+    ) -> Result<Found, Failure> {
+        guard let index = indices[partition(of: key)], index < found.count else {
+            return .failure(Failure(.coordinatorNotAvailable, "the search was given up"))
+        }
+        if partitionCount == 0, key != groups[index], case .success = found[index] {
+            return .failure(
+                Failure(
+                    .coordinatorNotAvailable,
+                    "the topic of the coordinators has just been made; try again"
+                ))
+        }
+        return found[index]
+    }
+}
+
+extension Kafka.FindCoordinator.Response.Coordinator {
+    fileprivate init(key: String, _ broker: BrokerRegistration) {
+        self.init(
+            key: key, nodeID: broker.id.rawValue, host: broker.host,
+            port: Int32(clamping: broker.port))
+    }
+
+    fileprivate init(key: String, _ failure: Failure) {
+        self.init(
+            key: key, nodeID: -1, port: -1, error: failure.kafkaCode, errorMessage: failure.message)
+    }
+}

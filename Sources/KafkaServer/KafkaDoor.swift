@@ -1,0 +1,49 @@
+import Essentials
+package import Logging
+import NIOCore
+package import NodeCore
+import Port
+package import RPC
+package import Telemetry
+
+/// Serves clients that speak Kafka's own protocol, unchanged.
+///
+/// `KafkaAPITable` lists the supported APIs and their handlers.
+package struct KafkaDoor: Door {
+    let routes: KafkaRoutes
+    /// `socket.request.max.bytes`.
+    let maxRequestBytes: Int
+    let security: NodeSecurity
+    let logger: Logger
+    package let meters: CallMeters
+    let log: CallLog
+
+    package init(
+        routes: KafkaRoutes, maxRequestBytes: Int, security: NodeSecurity,
+        log: CallLog? = nil,
+        logger: Logger
+    ) {
+        self.log = log ?? CallLog(slowTime: .seconds(1), logger: logger)
+        self.routes = routes
+        self.maxRequestBytes = maxRequestBytes
+        self.security = security
+        self.logger = logger
+        meters = CallMeters(protocol: "kafka", methods: routes.methodNames)
+    }
+
+    /// Clients begin with the length of a small request, whose highest byte no other protocol begins with.
+    func recognizes(_ start: ByteBufferView) -> Recognition {
+        guard let first = start.first else { return .undecided }
+        return first <= 0x06 ? .yes : .no
+    }
+
+    func admit(_ connection: PortConnection) throws -> Admission {
+        let served = KafkaConnection(
+            self, caller: connection.caller, memory: connection.memory,
+            readSize: connection.readSize, on: connection.channel.eventLoop)
+        try connection.channel.pipeline.syncOperations.addHandlers(served.unsent, served)
+        // Nodes do not speak this protocol.
+        if connection.isOnProbation { served.shutDownGracefully() }
+        return .served(served)
+    }
+}

@@ -1,0 +1,36 @@
+import BrokerServices
+import Essentials
+import HashTreeCollections
+import Metadata
+
+/// Who leads now, for clients that went to an old leader, so that they need not ask for it (KIP-951).
+struct KafkaLeaderHints {
+    struct Leader {
+        var id: Int32 = -1
+        var epoch: Int32 = -1
+    }
+
+    let image: MetadataImage
+    private let caller: Caller
+    /// The leaders that were named.
+    private(set) var brokers: [BrokerRegistration] = []
+
+    init(_ image: MetadataImage, for caller: Caller) {
+        self.caller = caller
+        self.image = image
+    }
+
+    mutating func leader(
+        of partition: PartitionName, after error: ErrorCode
+    ) -> Leader {
+        guard error == .notLeaderOrFollower || error == .fencedLeaderEpoch,
+            let state = image.topic(named: partition.topic)?.partitions[
+                checked: partition.partition],
+            let leader = state.leader.flatMap({ image.brokers[$0] })
+        else { return Leader() }
+        if !brokers.contains(where: { $0.id == leader.id }) {
+            brokers.append(leader.seen(by: caller))
+        }
+        return Leader(id: leader.id.rawValue, epoch: state.leaderEpoch.rawValue)
+    }
+}

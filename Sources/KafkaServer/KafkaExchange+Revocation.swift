@@ -1,0 +1,46 @@
+import Essentials
+import KafkaWire
+import NIOCore
+import NodeCore
+
+/// Ends requests whose credential or permissions were revoked (X7).
+///
+/// The protocol has no error that fits every response, so by default the connection is closed. The client then repeats
+/// the request, and is denied in the usual way.
+extension KafkaExchange {
+    func checkRevocation() {
+        onRevocationCheck?()
+        guard ending == nil, !isDenialPending, let failure = grants?.revocation(isResponding: false)
+        else { return }
+        let onCancel = onCancel
+        end(.hangUp(reason: failure.message))
+        onCancel?()
+    }
+}
+
+extension KafkaCall {
+    /// Returns a call for a service that waits, which fails with the denial if a permission is revoked meanwhile.
+    func forWaitingService<Answer>(
+        completion: @escaping (Result<Answer, Failure>) -> Void
+    ) -> ServiceCall<Answer> {
+        let call = forService(completion: completion)
+        // The call of a large request lives on another event loop than its exchange.
+        exchange.eventLoop.runNow { [exchange] in
+            guard exchange.ending == nil else { return }
+            exchange.onRevocationCheck = { [unowned exchange] in
+                guard !exchange.isDenialPending, let grants = exchange.grants,
+                    let denial = grants.revocation(isResponding: false),
+                    denial.status == .permissionDenied
+                else { return }
+                exchange.isDenialPending = true
+                call.eventLoop.runNow {
+                    // A response that is already on its way must still fail the check.
+                    guard !call.isOver else { return }
+                    grants.removeAll()
+                    call.abort(denial)
+                }
+            }
+        }
+        return call
+    }
+}

@@ -1,0 +1,473 @@
+import BrokerServices
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import NodeCore
+import Port
+import Replicas
+
+/// One `Fetch`: reads from the partitions that this broker leads, or follows, and waits until there is enough in them.
+///
+/// First it reads the partitions with news, which is all that its client's `KafkaFetchSession` does not know to be as
+/// they were. If that is not enough, it waits until others have news, and reads those. It ends when it has enough, when
+/// something fails, or when the time is up.
+///
+/// `@unchecked Sendable`: lives on its connection's event loop and is used only there.
+final class KafkaFetch: @unchecked Sendable {
+    private enum Phase {
+        case reading
+        case waiting
+        /// What is being read is the answer.
+        case readingLast
+        case ended
+    }
+
+    /// What a read may bring however little it is to bring: the first batch is always whole.
+    private static let likelyBatchBytes = 1 << 20
+    /// So often a fetch that waits looks whether its replicas may still hear of news.
+    private static let checkInterval = TimeAmount.milliseconds(500)
+    /// The most partitions that are read in one turn of the event loop (X4).
+    private static let partsPerTurn = 1_024
+
+    private let call: KafkaCall<Kafka.Fetch>
+    /// Without grants, because `failRevokedParts` reports revocations per partition.
+    private let caller: Caller
+    private let partitions: PartitionService
+    private let session: KafkaFetchSession
+    private let scope: KafkaFetchSession.Scope
+    private let isolation: ReadIsolation
+    private let rack: String
+    private let minBytes: Int
+    private let maxBytes: Int
+    private let deadline: NIODeadline
+    private var nextCheck: NIODeadline
+    private var phase = Phase.reading
+    /// Since when there was nothing to do, while it waits.
+    private var idleSince = NIODeadline.distantPast
+
+    /// What this round reads, the first part that it has not come to, and how many are being read.
+    private var round: [KafkaFetchPart] = []
+    private var next = 0
+    private var openCount = 0
+    /// What has been read, and the most that reads under way may add.
+    private var readBytes = 0
+    private var expectedBytes = 0
+    /// What was found before the fetch waited for more.
+    private var seenBytes = 0
+    private var seen: [KafkaFetchPart] = []
+    /// Those with a result, in the order in which they were read.
+    private var answered: [KafkaFetchPart] = []
+    /// Those for which there was no room.
+    private var passedOver: [KafkaFetchPart] = []
+    /// Something has to be told at once.
+    private var isUrgent = false
+    /// `readOn` is on the stack, since what is in memory is read at once, or it continues in a later turn.
+    private var isStarting = false
+
+    /// Starts a `KafkaFetch` for each request.
+    struct Handler: Sendable {
+        let partitions: PartitionService
+
+        func fetch(_ request: Kafka.Fetch.Request, for call: KafkaCall<Kafka.Fetch>) {
+            do throws(Failure) {
+                let scope = try call.exchange.fetchSession.begin(request, version: call.version)
+                KafkaFetch(request, scope, call, partitions).start()
+            } catch {
+                call.respond(.init(error: error.kafkaCode, sessionID: request.sessionID))
+            }
+        }
+    }
+
+    private init(
+        _ request: Kafka.Fetch.Request, _ scope: KafkaFetchSession.Scope,
+        _ call: KafkaCall<Kafka.Fetch>, _ partitions: PartitionService
+    ) {
+        self.call = call
+        caller = call.caller.withoutGrants
+        self.partitions = partitions
+        self.scope = scope
+        session = call.exchange.fetchSession
+        isolation = ReadIsolation(kafka: request.isolationLevel)
+        rack = request.rackID
+        maxBytes = partitions.fetchBytes(wanted: max(1, Int(request.maxBytes)))
+        minBytes = min(Int(request.minBytes), maxBytes)
+        let now = call.eventLoop.now
+        deadline =
+            now
+            + TimeAmount(
+                min(Duration.milliseconds(max(0, request.maxWaitMilliseconds)), .maxRequestWait))
+        nextCheck = now + Self.checkInterval
+    }
+
+    private func start() {
+        call.exchange.onCancel = { self.cancel() }
+        call.exchange.onRevocationCheck = { self.failRevokedParts() }
+        failRevokedParts()
+        if partitions.standing().isFenced { session.doubtAll() } else { session.doubtFollowers() }
+        if let only = session.only {
+            // A single partition needs no watch, because its read does the waiting too.
+            only.watch?.cancel()
+            only.watch = nil
+            _ = session.takeDue()
+            round = [only]
+            phase = .readingLast
+            readAndWait(only)
+        } else {
+            readRound()
+        }
+    }
+
+    private func cancel() {
+        phase = .ended
+        session.onWake = nil
+        for part in round { part.cancelRead?(nil) }
+    }
+
+    /// Fails the partitions that the caller may no longer read, if the ACLs have changed (X7).
+    ///
+    /// The request's grants cannot do this: a session watches partitions that were authorized by earlier requests.
+    private func failRevokedParts() {
+        let version = partitions.accessVersion
+        guard session.accessVersion != version else { return }
+        session.accessVersion = version
+        var denials: [String: Failure?] = [:]
+        var revoked: [(part: KafkaFetchPart, denial: Failure)] = []
+        for part in session.all {
+            guard let topic = try? name(of: part).topic else { continue }
+            let found = denials[topic] ?? denial(ofTopic: topic)
+            denials[topic] = .some(found)
+            if let found { revoked.append((part, found)) }
+        }
+        for (part, denial) in revoked { take(.failure(denial), for: part) }
+        session.doubt(revoked.map(\.part))
+        // Last, because the end of a read may send the response.
+        for (part, denial) in revoked { part.cancelRead?(denial) }
+    }
+
+    private func denial(ofTopic topic: String) -> Failure? {
+        do throws(Failure) {
+            try partitions.authorize(FetchRecordsRequest.self, on: topic, of: caller)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    // MARK: Reading
+
+    private func readRound() {
+        if case .ended = phase { return }
+        round = session.takeDue()
+        next = 0
+        readOn()
+    }
+
+    /// Reads the parts in their order, as many at a time as fit into the answer.
+    private func readOn() {
+        guard !isStarting else { return }
+        isStarting = true
+        let lastOfTurn = next + Self.partsPerTurn
+        while next < round.count {
+            guard next < lastOfTurn else {
+                return call.eventLoop.executeYielding {
+                    self.isStarting = false
+                    if self.phase != .ended { self.readOn() }
+                }
+            }
+            let part = round[next]
+            let left = maxBytes - readBytes
+            if left > 0 {
+                let limit = min(part.maxBytes, left)
+                let expected = max(limit, Self.likelyBatchBytes)
+                guard openCount == 0 || expectedBytes + expected <= left else { break }
+                read(part, limit: limit, expected: expected)
+            } else {
+                passedOver.append(part)
+                if case .all = scope, part.told == nil { findEnd(part) }
+            }
+            next += 1
+        }
+        isStarting = false
+        if next == round.count, openCount == 0 { endRound() }
+    }
+
+    private func request(for part: KafkaFetchPart) throws(Failure) -> FetchRecordsRequest {
+        FetchRecordsRequest(
+            partition: try name(of: part), offset: part.position.offset,
+            currentLeaderEpoch: part.position.currentLeaderEpoch,
+            lastReadEpoch: part.position.lastReadEpoch, isolation: isolation, rack: rack,
+            // It has come here by choice (KIP-392), and not because this broker led once.
+            fromReplica: !rack.isEmpty)
+    }
+
+    private func name(of part: KafkaFetchPart) throws(Failure) -> PartitionName {
+        guard part.key.topic.isEmpty else {
+            return PartitionName(topic: part.key.topic, partition: part.key.partition)
+        }
+        guard let topic = partitions.metadata.current.topics[part.key.topicID] else {
+            throw Failure(.unknownTopicID, "there is no topic \(part.key.topicID)")
+        }
+        return PartitionName(topic: topic.name, partition: part.key.partition)
+    }
+
+    private func read(_ part: KafkaFetchPart, limit: Int, expected: Int) {
+        // Fetches that wait for memory while they hold some would wait for each other.
+        let waitsForMemory = readBytes == 0 && openCount == 0
+        expectedBytes += expected
+        perform(part) { () throws(Failure) -> FetchRecordsRequest in
+            var request = try request(for: part)
+            request.maxBytes = limit
+            request.waitsForMemory = waitsForMemory
+            return request
+        } then: { [self] result in
+            expectedBytes -= expected
+            take(result, for: part)
+            if case .success(let outcome) = result, outcome.batches.readableBytes == 0,
+                outcome.preferredReplica == nil
+            {
+                let end = outcome.lastStableOffset ?? outcome.highWatermark
+                if waitsForMemory || part.position.offset >= end {
+                    watch(part, after: outcome)
+                } else {
+                    // There is more, for which there was no memory.
+                    passedOver.append(part)
+                }
+            }
+            readOn()
+        }
+    }
+
+    private func readAndWait(_ part: KafkaFetchPart) {
+        perform(part) { () throws(Failure) -> FetchRecordsRequest in
+            var request = try request(for: part)
+            request.maxBytes = min(part.maxBytes, maxBytes)
+            if minBytes > 0 {
+                request.minBytes = minBytes
+                request.maxWait = .nanoseconds(
+                    max(0, (deadline - call.eventLoop.now).nanoseconds))
+            }
+            return request
+        } then: { [self] result in
+            if case .success(let outcome) = result {
+                call.exchange.idleTime = outcome.idleTime ?? .zero
+            }
+            take(result, for: part)
+            respond()
+        }
+    }
+
+    /// Nothing more fits into the answer, but it tells where the partition ends.
+    private func findEnd(_ part: KafkaFetchPart) {
+        perform(part) { () throws(Failure) -> OffsetRequest in
+            OffsetRequest(
+                partition: try name(of: part), query: .latest,
+                currentLeaderEpoch: part.position.currentLeaderEpoch, isolation: isolation)
+        } then: { [self] result in
+            let isFound = (try? result.get()) != nil
+            // Only a leader says where the partition ends.
+            if isFound || rack.isEmpty {
+                take(
+                    result.map { outcome in
+                        FetchOutcome(
+                            batches: ByteBuffer(), highWatermark: outcome.offset ?? -1,
+                            logStartOffset: -1, leaderEpoch: outcome.leaderEpoch)
+                    }, for: part)
+            }
+            readOn()
+        }
+    }
+
+    private func perform<Request: PartitionRequest>(
+        _ part: KafkaFetchPart, _ request: () throws(Failure) -> Request,
+        then: @escaping (Result<Request.Answer, Failure>) -> Void
+    ) {
+        openCount += 1
+        let service = ServiceCall<Request.Answer>(from: caller, on: call.eventLoop) {
+            [self] result in
+            openCount -= 1
+            part.cancelRead = nil
+            then(result)
+        }
+        part.cancelRead = { error in
+            if let error { service.abort(error) } else { service.cancel() }
+        }
+        do throws(Failure) {
+            partitions.perform(try request(), service)
+        } catch {
+            service.fail(error)
+        }
+    }
+
+    private func take(_ result: Result<FetchOutcome, Failure>, for part: KafkaFetchPart) {
+        seenBytes -= part.seenBytes
+        part.seenBytes = 0
+        if part.result == nil { answered.append(part) }
+        // A fetch response has only codes, and a message for each partition would take more memory than all else.
+        part.result = result.mapError { Failure(status: $0.status, code: $0.code, "") }
+        readBytes += part.readBytes
+        switch result {
+        case .success(let outcome): if outcome.preferredReplica != nil { isUrgent = true }
+        case .failure: isUrgent = true
+        }
+    }
+
+    /// Has the partition read again when there is more than `outcome`.
+    private func watch(_ part: KafkaFetchPart, after outcome: FetchOutcome) {
+        guard let name = try? name(of: part),
+            let replica = partitions.replicas.replica(
+                topic: name.topic, partition: name.partition)
+        else { return passedOver.append(part) }
+        let state = partitions.metadata.current.topic(named: name.topic)?.partitions[
+            checked: name.partition]
+        session.watch(
+            part, at: replica, isLeader: state?.leader == partitions.local, after: outcome)
+    }
+
+    private func endRound() {
+        switch phase {
+        case .reading:
+            if readBytes == 0, !isUrgent, !passedOver.isEmpty {
+                // There was no memory while others were read, and now one of these may wait for some.
+                for part in passedOver { session.makeDue(part) }
+                passedOver = []
+                return call.eventLoop.executeYielding { self.readRound() }
+            }
+            let isEnough =
+                isUrgent || !passedOver.isEmpty || readBytes + seenBytes >= minBytes
+                || call.eventLoop.now >= deadline || session.isEmpty
+            if isEnough { readLast() } else { wait() }
+        case .readingLast: respond()
+        case .waiting, .ended: break
+        }
+    }
+
+    // MARK: Waiting
+
+    private func wait() {
+        // Nobody holds memory while it waits: what was found is read again in the end.
+        for part in answered where part.readBytes > 0 {
+            guard case .success(let outcome)? = part.result else { continue }
+            part.seenBytes = part.readBytes
+            seenBytes += part.seenBytes
+            part.result = nil
+            seen.append(part)
+            watch(part, after: outcome)
+        }
+        answered.removeAll { $0.result == nil }
+        readBytes = 0
+        if session.hasDue { return readRound() }
+        phase = .waiting
+        idleSince = call.eventLoop.now
+        session.onWake = { self.wake() }
+        session.wake(at: min(deadline, nextCheck))
+    }
+
+    private func wake() {
+        guard phase == .waiting else { return }
+        phase = .reading
+        call.exchange.idleTime += .nanoseconds((call.eventLoop.now - idleSince).nanoseconds)
+        session.onWake = nil
+        // The fetch goes on in a later turn of the loop, since other partitions may have news in this one.
+        call.eventLoop.execute { self.goOn() }
+    }
+
+    private func goOn() {
+        guard phase == .reading else { return }
+        let now = call.eventLoop.now
+        if now >= nextCheck || now >= deadline {
+            nextCheck = now + Self.checkInterval
+            if partitions.standing().isFenced {
+                session.doubtAll()
+            } else {
+                session.doubtFollowers()
+            }
+        }
+        if session.hasDue {
+            readRound()
+        } else if now >= deadline {
+            readLast()
+        } else {
+            wait()
+        }
+    }
+
+    /// Reads what was found and given back, and answers.
+    private func readLast() {
+        guard seenBytes > 0 else { return respond() }
+        phase = .readingLast
+        for part in seen where part.seenBytes > 0 {
+            part.watch?.cancel()
+            part.watch = nil
+            session.makeDue(part)
+        }
+        readRound()
+    }
+
+    // MARK: The answer
+
+    private func respond() {
+        phase = .ended
+        failRevokedParts()
+        typealias Response = Kafka.Fetch.Response
+        var hints = KafkaLeaderHints(partitions.metadata.current, for: caller)
+        var owners: [MemoryBudget.Share] = []
+        var sentBytes = 0
+        var topics: [Response.Topic] = []
+        let isComplete: Bool
+        let parts: [KafkaFetchPart]
+        switch scope {
+        case .all(let all): (isComplete, parts) = (true, all)
+        case .changes: (isComplete, parts) = (false, answered)
+        }
+        for part in parts {
+            var answer = Response.Topic.Partition(part, isolation: isolation)
+            // Earlier versions have no field for the leader's address, and kafka-python fails on an unknown leader.
+            if call.version >= 16, case .failure(let failure)? = part.result,
+                let name = try? name(of: part)
+            {
+                let leader = hints.leader(of: name, after: failure.kafkaCode)
+                answer.currentLeader = .init(leaderID: leader.id, leaderEpoch: leader.epoch)
+            }
+            var isNews = isComplete || answer.error != nil || answer.preferredReadReplica >= 0
+            if case .success(let outcome)? = part.result {
+                // The first batch always goes out, however large it is; the others only where there is room.
+                if sentBytes > 0, sentBytes + part.readBytes > maxBytes {
+                    answer.records = ByteBuffer()
+                } else if part.readBytes > 0 {
+                    sentBytes += part.readBytes
+                    if let share = outcome.share { owners.append(share) }
+                    isNews = true
+                }
+                let ends = KafkaFetchPart.Ends(outcome)
+                if ends != part.told { isNews = true }
+                part.told = ends
+            } else if part.result != nil {
+                part.told = nil
+            }
+            guard isNews else { continue }
+            if topics.last?.topicID != part.key.topicID || topics.last?.name != part.key.topic {
+                topics.append(Response.Topic(name: part.key.topic, topicID: part.key.topicID))
+            }
+            topics[topics.count - 1].partitions.append(answer)
+        }
+        for part in answered {
+            if part.readBytes > 0 { session.putLast(part) }
+            part.result = nil
+            if part.watch == nil { session.makeDue(part) }
+        }
+        for part in passedOver { session.makeDue(part) }
+        let response = Response(
+            throttleMilliseconds: call.exchange.throttleMilliseconds(afterFetching: sentBytes),
+            sessionID: session.id, topics: topics,
+            nodeEndpoints: hints.brokers.map { broker in
+                Response.Endpoint(
+                    nodeID: broker.id.rawValue, host: broker.host,
+                    port: Int32(clamping: broker.port), rack: broker.rack)
+            })
+        session.endRequest()
+        // Last, since the next request of the connection may begin at once.
+        call.respond(response, holding: owners)
+    }
+}

@@ -1,0 +1,135 @@
+import Access
+import BrokerServices
+import Controller
+import Essentials
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NodeCore
+
+/// `Metadata`: tells where topics and brokers are, and makes topics that are asked for if it may.
+struct KafkaMetadata: Sendable {
+    private typealias Response = Kafka.Metadata.Response
+
+    let service: MetadataService
+    /// Makes topics when somebody asks for them first; `nil` if nobody does.
+    let topics: KafkaTopics?
+
+    /// How long who asks for all topics waits for a broker that is just starting.
+    private static let patience = Duration.seconds(3)
+    private static let pause = Duration.milliseconds(20)
+
+    func metadata(
+        _ request: Kafka.Metadata.Request, _ context: KafkaContext
+    ) async -> Kafka.Metadata.Response {
+        let (version, caller) = (context.version, context.caller)
+        // Java's clients send an empty name beside an id.
+        let named = request.topics?.map {
+            $0.topicID == .zero ? $0 : .init(topicID: $0.topicID, name: nil)
+        }
+        let wanted =
+            version == 0 && request.topics == []
+            ? nil : named?.withoutRepetition { $0.name ?? $0.topicID.description }
+        let visibility = service.visibility(for: caller)
+        var refusals: [String: Failure] = [:]
+        if let topics, request.allowAutoTopicCreation, !service.standing().isFenced {
+            let names = (wanted ?? []).filter { $0.topicID == .zero }.compactMap(\.name)
+            refusals = await topics.make(
+                visibility.filter(names) { .topic($0) },
+                for: caller)
+        }
+        // Until it has its place a broker may know only what was there before it stopped, and consumers of a pattern
+        // would give up all newer topics.
+        if wanted == nil { await untilInPlace() }
+        let image = service.metadata.current
+        var response = Response(
+            brokers: image.servingBrokers(for: caller).map {
+                Response.Broker($0)
+            }, clusterID: service.clusterID)
+        response.controllerID = service.adminBroker?.rawValue ?? -1
+        if let wanted {
+            response.topics = wanted.map { describe($0, in: image, refusals, for: caller) }
+        } else {
+            response.topics = service.visibleTopics(in: image, for: caller).map {
+                Response.Topic($0, in: image)
+            }
+        }
+        if request.includeTopicAuthorizedOperations {
+            for index in response.topics.indices where response.topics[index].error == nil {
+                response.topics[index].topicAuthorizedOperations = visibility.operations(
+                    on: .topic(response.topics[index].name ?? ""))
+            }
+        }
+        if request.includeClusterAuthorizedOperations {
+            response.clusterAuthorizedOperations = visibility.operations(on: .cluster)
+        }
+        return response
+    }
+
+    private func untilInPlace() async {
+        let deadline = SystemClock.now + Self.patience
+        while service.standing().isFenced, SystemClock.now < deadline, !Task.isCancelled {
+            try? await Task.sleep(for: Self.pause)
+        }
+    }
+
+    private func describe(
+        _ wanted: Kafka.Metadata.Request.Topic, in image: MetadataImage,
+        _ refusals: [String: Failure], for caller: Caller
+    ) -> Kafka.Metadata.Response.Topic {
+        do throws(Failure) {
+            let reference = TopicReference(name: wanted.name ?? "", id: wanted.topicID)
+            if let known = try service.topic(reference, in: image, for: caller) {
+                return Response.Topic(known, in: image)
+            }
+        } catch {
+            return Response.Topic(
+                error: error.kafkaCode, name: wanted.name, topicID: wanted.topicID)
+        }
+        var topic = Response.Topic(name: wanted.name, topicID: wanted.topicID)
+        if service.standing().isFenced {
+            // A fenced broker may not have heard of the topic yet, so the client is told to try again.
+            topic.error = .leaderNotAvailable
+        } else if let name = wanted.name {
+            topic.error =
+                refusals[name].map { $0.isRetriable ? .leaderNotAvailable : $0.kafkaCode }
+                ?? Self.error(ofUnknown: name)
+        } else {
+            topic.error = .unknownTopicID
+        }
+        return topic
+    }
+
+    private static func error(ofUnknown name: String) -> ErrorCode {
+        do throws(Failure) {
+            try ControllerState.checkName(name)
+            return .unknownTopicOrPartition
+        } catch {
+            return error.kafkaCode
+        }
+    }
+}
+
+extension Kafka.Metadata.Response.Broker {
+    fileprivate init(_ broker: BrokerRegistration) {
+        self.init(
+            nodeID: broker.id.rawValue, host: broker.host, port: Int32(clamping: broker.port),
+            rack: broker.rack)
+    }
+}
+
+extension Kafka.Metadata.Response.Topic {
+    fileprivate init(_ topic: TopicImage, in image: MetadataImage) {
+        self.init(
+            name: topic.name, topicID: topic.id, isInternal: InternalTopics.contains(topic.name),
+            partitions: topic.partitions.enumerated().map { number, state in
+                Partition(
+                    error: state.leader == nil ? .leaderNotAvailable : nil,
+                    partition: Int32(number), leaderID: state.leader?.rawValue ?? -1,
+                    leaderEpoch: state.leaderEpoch.rawValue,
+                    replicas: state.replicas.map(\.rawValue),
+                    inSyncReplicas: state.isr.map(\.rawValue),
+                    offlineReplicas: image.unusableReplicas(of: state).map(\.rawValue))
+            })
+    }
+}

@@ -1,0 +1,152 @@
+package import BrokerServices
+package import Configuration
+import Essentials
+import KafkaWire
+import Metadata
+import NIOCore
+package import NodeCore
+import RPC
+
+/// Dispatches Kafka requests: the APIs of `KafkaAPITable`, bound to the handlers of one broker.
+package struct KafkaRoutes: Sendable {
+    typealias AsyncHandler<API: KafkaAPI> =
+        @Sendable (API.Request, KafkaContext) async -> API.Response
+
+    /// A costlier request starts in a later turn of the event loop, so that a client cannot occupy the loop with a series.
+    private static let maxBytesWithoutYielding = 128 * RequestCost.bytesPerElement
+    /// A costlier request is handled on the `LargeRequestLoop`.
+    private static let maxBytesOnConnectionLoop = 2_048 * RequestCost.bytesPerElement
+
+    private var routes: [Int16: KafkaRoute] = [:]
+
+    /// Creates routes for the APIs that these handlers serve.
+    init(handlers: [any Sendable]) {
+        for entry in KafkaAPITable.entries {
+            for handler in handlers { entry.bind(handler, &self) }
+        }
+    }
+
+    /// Creates routes for all APIs.
+    package init(_ services: Services, spread: MetadataSpread, configuration: NodeConfiguration) {
+        let metadata = services.metadata.metadata
+        let admin = KafkaAdmin(services: services, spread: spread, configuration: configuration)
+        let topics = KafkaTopics(metadata: metadata, admin: admin)
+        self.init(handlers: [
+            admin, topics,
+            KafkaMetadata(
+                service: services.metadata,
+                topics: configuration.createsTopicsAutomatically ? topics : nil),
+            KafkaProduce(partitions: services.partitions),
+            KafkaFetch.Handler(partitions: services.partitions),
+            KafkaOffsets(partitions: services.partitions),
+            KafkaCoordinators(groups: services.groups, transactions: services.transactions),
+            KafkaGroups(groups: services.groups, transactions: services.transactions),
+            KafkaTransactions(transactions: services.transactions, partitions: services.partitions),
+            KafkaShareGroups(service: services.queues),
+            KafkaSignIn.Handler(),
+            KafkaVersions(image: { metadata.current }),
+        ])
+        let missing = KafkaAPITable.entries.filter { routes[$0.key] == nil }.map(\.name)
+        invariant(missing.isEmpty, "no handler was created for \(missing)")
+    }
+
+    subscript(key: Int16) -> KafkaRoute? { routes[key] }
+
+    /// What `KafkaRoute.number` stands for in metrics; 0 is for what is not served.
+    var methodNames: [String] {
+        ["unknown"] + routes.values.sorted { $0.number < $1.number }.map(\.name)
+    }
+
+    /// Serves an API with a handler that runs on `KafkaCall.eventLoop`.
+    mutating func serve<API: KafkaAPI>(
+        _ api: API.Type, _ versions: ClosedRange<Int16>, _ options: KafkaRoute.Options = .init(),
+        _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
+    ) {
+        add(api, versions, options, Self.auditing(handler))
+    }
+
+    private mutating func add<API: KafkaAPI>(
+        _ api: API.Type, _ versions: ClosedRange<Int16>, _ options: KafkaRoute.Options,
+        _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
+    ) {
+        invariant(
+            versions.clamped(to: api.versions) == versions,
+            "\(api) can't be read in all of \(versions)")
+        routes[api.key] = KafkaRoute(
+            name: "\(api)", number: routes[api.key]?.number ?? routes.count + 1, versions: versions,
+            options: options
+        ) { exchange throws(KafkaWireError) in
+            let (request, placeholders, bytes) = try api.request(
+                from: exchange.body, version: exchange.header.version, charge: exchange.charge)
+            let isLarge = bytes > Self.maxBytesOnConnectionLoop && !options.usesConnection
+            let call = KafkaCall<API>(
+                exchange, on: isLarge ? LargeRequestLoop.shared.eventLoop : exchange.eventLoop,
+                placeholders: placeholders)
+            // A pipelined request starts at once, because the next one must take effect after it.
+            guard bytes > Self.maxBytesWithoutYielding, !options.isPipelined else {
+                return handler(request, call)
+            }
+            let queued = QueuedHandler { handler(request, call) }
+            exchange.onCancel = { queued.cancel() }
+            call.eventLoop.executeYielding { queued.run() }
+        }
+    }
+
+    /// Serves an API with a handler that runs in a task, which is cancelled if the client disconnects.
+    mutating func serveInTask<API: KafkaAPI>(
+        _ api: API.Type, _ versions: ClosedRange<Int16>, _ options: KafkaRoute.Options,
+        _ body: @escaping AsyncHandler<API>
+    ) {
+        let audited = api as? any AuditedAPI.Type
+        add(api, versions, options) { request, call in
+            let record = Self.auditor(of: request, call, as: audited)
+            let context = KafkaContext(caller: call.caller, version: call.version)
+            let task = Task(
+                executorPreference: call.isOnConnectionLoop ? nil : LargeRequestLoop.shared
+            ) {
+                guard !Task.isCancelled else { return }
+                let response = await body(request, context)
+                // Only now, since the body may make changes after the client has left; its response is incomplete then.
+                record?(Task.isCancelled ? nil : response)
+                call.respond(response)
+            }
+            call.whenCancelled { task.cancel() }
+        }
+    }
+}
+
+/// One API that is served.
+struct KafkaRoute: Sendable {
+    struct Options: Sendable {
+        /// The size limit of a request, unless `socket.request.max.bytes` is lower.
+        var maxRequestBytes = Router.smallRequest
+        /// A request may start while earlier pipelined requests await their responses, and still takes effect after them.
+        ///
+        /// Other requests wait until all earlier ones have been responded to.
+        var isPipelined = false
+        /// The handler uses `KafkaCall.exchange`, so it always runs on the connection's event loop.
+        ///
+        /// It must yield that loop itself while it works on a large request.
+        var usesConnection = false
+
+        /// For requests that may list many partitions.
+        static let large = Self(maxRequestBytes: Router.partitionList)
+        static let produce = Self(maxRequestBytes: .max, isPipelined: true, usesConnection: true)
+        static let fetch = Self(maxRequestBytes: Router.partitionList, usesConnection: true)
+        static let sasl = Self(maxRequestBytes: KafkaSignIn.maxRequestBytes)
+    }
+
+    let name: String
+    /// Counts from 1.
+    let number: Int
+    let versions: ClosedRange<Int16>
+    let options: Options
+    /// Reads the request, and has it answered.
+    let begin: @Sendable (KafkaExchange) throws(KafkaWireError) -> Void
+}
+
+/// What an asynchronous handler may know of its call.
+struct KafkaContext: Sendable {
+    let caller: Caller
+    let version: Int16
+}

@@ -1,0 +1,178 @@
+import Access
+import Configuration
+import Essentials
+import Identity
+import KafkaWire
+import NIOCore
+import NodeCore
+
+/// Who the client of one connection is, and its way there through SASL (KIP-43, KIP-152, KIP-255, KIP-368).
+///
+/// States: *settled*, as somebody or as nobody; *chosen*, after `SaslHandshake`; *challenged*, in the middle of SCRAM;
+/// *failed*, which is final.
+final class KafkaSignIn {
+    private enum Phase {
+        case settled
+        case chosen(mechanism: String)
+        case challenged(ScramChallenge)
+        case failed
+    }
+
+    /// The largest request of a client that has yet to sign in.
+    static let maxRequestBytes = 64 << 10
+    /// How long a client may take to sign in.
+    static let patience = TimeAmount.seconds(15)
+
+    private(set) var caller: Caller
+    private let authenticator: Authenticator
+    private let security: NodeSecurity
+    private var phase = Phase.settled
+    private var hasSignedIn = false
+
+    init(_ caller: Caller, security: NodeSecurity) {
+        self.caller = caller
+        authenticator = security.authenticator
+        self.security = security
+    }
+
+    var audit: AuditLog { authenticator.audit }
+
+    /// Whether the client has yet to sign in.
+    var isOwed: Bool { authenticator.mustSignIn(caller) }
+
+    /// Whether the password or token that the client has authenticated with is still valid.
+    var isCurrent: Bool { authenticator.isCurrent(caller) }
+
+    /// Returns the grants for a request that begins.
+    func makeGrants(for caller: Caller) -> Grants? { Grants(of: caller, security) }
+
+    /// Why the connection ends in place of serving a request to that API; `nil` if it is served.
+    func refusal(ofAPI key: Int16) -> String? {
+        if case .failed = phase { return "the client has failed to sign in" }
+        // Clients go to another broker then, where they would take a denial for final.
+        if !security.authorizer.isReady {
+            return Authorizer.notReady.message
+        }
+        switch key {
+        case Kafka.ApiVersions.key, Kafka.SaslHandshake.key, Kafka.SaslAuthenticate.key: return nil
+        default:
+            guard case .settled = phase, !isOwed else {
+                audit.credentialsMissing(caller, for: "kafka/\(key)")
+                return "the client has not signed in"
+            }
+            return isCurrent ? nil : "the password or token holds no longer"
+        }
+    }
+
+    /// Passes SASL requests to the authentication state of their connection.
+    struct Handler: Sendable {
+        func handshake(
+            _ request: Kafka.SaslHandshake.Request, for call: KafkaCall<Kafka.SaslHandshake>
+        ) {
+            call.respond(call.exchange.signIn.choose(request.mechanism, version: call.version))
+        }
+
+        func authenticate(
+            _ request: Kafka.SaslAuthenticate.Request, for call: KafkaCall<Kafka.SaslAuthenticate>
+        ) {
+            KafkaSignIn.authenticate(String(buffer: request.authBytes), call)
+        }
+    }
+
+    private static func authenticate(_ message: String, _ call: KafkaCall<Kafka.SaslAuthenticate>) {
+        let signIn = call.exchange.signIn
+        do throws(Failure) {
+            let answer = try signIn.step(message)
+            call.respond(
+                .init(
+                    authBytes: ByteBuffer(string: answer),
+                    sessionLifetimeMilliseconds: signIn.lifetime))
+        } catch {
+            if let delay = error.retryDelayMilliseconds {
+                let retry = call.eventLoop.scheduleTask(in: .milliseconds(Int64(delay))) {
+                    authenticate(message, call)
+                }
+                call.exchange.onCancel = { retry.cancel() }
+                return
+            }
+            signIn.phase = .failed
+            // Clients take every error here for final, and a lost connection for a reason to try again.
+            if error.isRetriable { return call.hangUp(because: error.message) }
+            call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
+        }
+    }
+
+    /// After how many milliseconds the client has to sign in again; 0 for never.
+    private var lifetime: Int64 {
+        guard case .token(let end) = caller.proof else { return 0 }
+        return max(1, end - SystemClock.unixMilliseconds)
+    }
+
+    private func choose(_ mechanism: String, version: Int16) -> Kafka.SaslHandshake.Response {
+        var offered = ScramMechanism.allCases.map(\.name)
+        // These send the secret itself.
+        if authenticator.securityProtocol(of: caller).usesTLS {
+            offered += authenticator.tokens == nil ? ["PLAIN"] : ["PLAIN", "OAUTHBEARER"]
+        }
+        let error: ErrorCode? =
+            version == 0
+            ? .unsupportedVersion : offered.contains(mechanism) ? nil : .unsupportedSaslMechanism
+        if let error {
+            audit.authenticationFailed(
+                caller, by: "none",
+                "SaslHandshake for '\(mechanism.shortened)' has failed: \(error.name)")
+        }
+        phase = error == nil ? .chosen(mechanism: mechanism) : .failed
+        return .init(error: error, mechanisms: offered)
+    }
+
+    /// Takes the client's next message, and returns the server's.
+    private func step(_ message: String) throws(Failure) -> String {
+        guard message.isCheapToCompare else {
+            throw audited(.saslAuthenticationFailed, "\(RequestCost.Refusal.tooManyCombiningMarks)")
+        }
+        switch phase {
+        case .settled, .failed:
+            throw audited(.illegalSaslState, "SaslHandshake comes before SaslAuthenticate")
+        case .chosen("PLAIN"):
+            // RFC 4616: whom to act for, the user, and the password.
+            let fields = message.fields(separatedBy: "\0")
+            guard fields.count == 3, fields[0].isEmpty || fields[0].hasSameBytes(as: fields[1])
+            else {
+                throw audited(.saslAuthenticationFailed, "this is no message of PLAIN for one user")
+            }
+            try settle(as: try authenticator.identify(caller, user: fields[1], password: fields[2]))
+            return ""
+        case .chosen("OAUTHBEARER"):
+            // RFC 7628, section 3.1.
+            let start = "auth=bearer "
+            let field =
+                message.split(separator: "\u{1}").first { $0.lowercased().hasPrefix(start) } ?? ""
+            try settle(
+                as: try authenticator.identify(caller, token: String(field.dropFirst(start.count))))
+            return ""
+        case .chosen(let name):
+            let challenge = try authenticator.challenge(
+                caller, try ScramMechanism(name: name), first: message)
+            phase = .challenged(challenge)
+            return challenge.message
+        case .challenged(let challenge):
+            let (known, answer) = try authenticator.identify(
+                caller, challenge: challenge, last: message)
+            try settle(as: known)
+            return answer
+        }
+    }
+
+    private func audited(_ code: ErrorCode, _ message: String) -> Failure {
+        authenticator.audited(Failure(code, message), of: caller, by: "none")
+    }
+
+    private func settle(as known: Caller) throws(Failure) {
+        guard !hasSignedIn || known.principal == caller.principal else {
+            throw audited(
+                .saslAuthenticationFailed, "a connection can't change its user; open another one")
+        }
+        (caller, phase, hasSignedIn) = (known, .settled, true)
+    }
+}

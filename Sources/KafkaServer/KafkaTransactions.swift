@@ -1,0 +1,260 @@
+import Access
+import BrokerServices
+import Coordination
+import Essentials
+import Groups
+import HashTreeCollections
+import KafkaWire
+import Metadata
+import NIOCore
+import NodeCore
+import RPC
+import Transactions
+
+/// Producer ids, and transactions in both of Kafka's forms.
+///
+/// In the first a producer adds partitions and groups itself, and keeps its epoch. In the second (KIP-890) its writes add
+/// them, and each `EndTxn` gives it the next epoch.
+struct KafkaTransactions: Sendable {
+    let transactions: TransactionService
+    let partitions: PartitionService
+
+    func addOffsetsToTxn(
+        _ request: Kafka.AddOffsetsToTxn.Request, for call: KafkaCall<Kafka.AddOffsetsToTxn>
+    ) {
+        let answered: ServiceCall<TransactionAnswer> = call.forService { result in
+            call.respond(.init(error: result.code(knowsFencing: call.version >= 2)))
+        }
+        transactions.add(
+            group: request.groupID,
+            by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
+            for: request.transactionalID, answered)
+    }
+
+    // MARK: Producers
+
+    func initProducerId(
+        _ request: Kafka.InitProducerId.Request, for call: KafkaCall<Kafka.InitProducerId>
+    ) {
+        let answered: ServiceCall<ProducerEpoch> = call.forService { result in
+            let producer = try? result.get()
+            call.respond(
+                .init(
+                    error: result.code(knowsFencing: call.version >= 4),
+                    producerID: producer?.id ?? -1,
+                    producerEpoch: producer?.epoch ?? -1))
+        }
+        if let id = request.transactionalID {
+            return transactions.initialize(
+                id, timeout: .milliseconds(request.transactionTimeoutMilliseconds),
+                resuming: request.producerID < 0 || request.producerEpoch < 0
+                    ? nil : ProducerEpoch(id: request.producerID, epoch: request.producerEpoch),
+                answered.converting { $0.producer })
+        }
+        Task {
+            do {
+                let id = try await transactions.newProducerID(for: answered.caller)
+                answered.succeed(ProducerEpoch(id: id, epoch: 0))
+            } catch {
+                answered.fail(Failure(error))
+            }
+        }
+    }
+
+    func addPartitionsToTxn(
+        _ request: Kafka.AddPartitionsToTxn.Request, for call: KafkaCall<Kafka.AddPartitionsToTxn>
+    ) {
+        typealias Response = Kafka.AddPartitionsToTxn.Response
+        let image = partitions.metadata.current
+        var added: [Participant] = []
+        let refusals = request.topics.map { topic -> [ErrorCode?] in
+            let found = image.topic(named: topic.name)
+            var refusal: ErrorCode? =
+                InternalTopics.contains(topic.name) ? .topicAuthorizationFailed : nil
+            do throws(Failure) {
+                try partitions.authorize(ProduceRequest.self, on: topic.name, of: call.caller)
+            } catch {
+                refusal = error.kafkaCode
+            }
+            return topic.partitions.map { number in
+                if let refusal { return refusal }
+                guard let found, found.partitions[checked: number] != nil else {
+                    return .unknownTopicOrPartition
+                }
+                added.append(.partition(TopicPartition(topic: found.id, partition: number)))
+                return nil
+            }
+        }
+        let respond = { (others: ErrorCode?) in
+            call.respond(
+                Response(
+                    topics: zip(request.topics, refusals).map { topic, refusals in
+                        Response.Topic(
+                            name: topic.name,
+                            partitions: zip(topic.partitions, refusals).map {
+                                Response.Topic.Partition(partition: $0, error: $1 ?? others)
+                            })
+                    }))
+        }
+        // All are added, or none.
+        guard !added.isEmpty, refusals.joined().allSatisfy({ $0 == nil }) else {
+            return respond(.operationNotAttempted)
+        }
+        transactions.perform(
+            .add(added, by: ProducerEpoch(id: request.producerID, epoch: request.producerEpoch)),
+            for: request.transactionalID,
+            call.forService { respond($0.code(knowsFencing: call.version >= 2)) })
+    }
+
+    func endTxn(_ request: Kafka.EndTxn.Request, for call: KafkaCall<Kafka.EndTxn>) {
+        let answered: ServiceCall<TransactionAnswer> = call.forService { result in
+            let next = try? result.get().producer
+            call.respond(
+                .init(
+                    error: result.code(knowsFencing: call.version >= 2), producerID: next?.id ?? -1,
+                    producerEpoch: next?.epoch ?? -1))
+        }
+        let (id, producer) = (
+            request.transactionalID,
+            ProducerEpoch(id: request.producerID, epoch: request.producerEpoch)
+        )
+        if call.version >= 5 {
+            transactions.end(id, commits: request.committed, by: producer, answered)
+        } else {
+            transactions.perform(
+                .endInSameEpoch(commits: request.committed, by: producer), for: id, answered)
+        }
+    }
+
+    // MARK: Operators
+
+    /// Those that this broker coordinates: clients ask all.
+    func listTransactions(
+        _ request: Kafka.ListTransactions.Request, for call: KafkaCall<Kafka.ListTransactions>
+    ) {
+        typealias Listed = Kafka.ListTransactions.Response.Transaction
+        let (states, ids) = (Set(request.stateFilters), Set(request.producerIDFilters))
+        let pattern: TopicPattern?
+        do throws(Failure) {
+            pattern = try request.transactionalIDPattern.flatMap { text throws(Failure) in
+                text.isEmpty ? nil : try TopicPattern(text)
+            }
+        } catch {
+            return call.respond(.init(error: error.kafkaCode))
+        }
+        let visibility = transactions.visibility(for: call.caller)
+        let answered: ServiceCall<[Listed]> = call.forService { result in
+            call.respond(
+                .init(
+                    error: result.code(),
+                    unknownStateFilters: states.subtracting(Transaction.stateNames).sorted(),
+                    transactionStates: ((try? result.get()) ?? []).filter {
+                        visibility.includes(.transactionalID($0.transactionalID))
+                            && pattern?.matches($0.transactionalID) != false
+                    }))
+        }
+        transactions.coordinators.readLocal(answered) { state in
+            let now = state.log.time.wallClock
+            return state.coordinator.transactions.compactMap { id, transaction in
+                guard states.isEmpty || states.contains(transaction.stateName),
+                    ids.isEmpty || ids.contains(transaction.producer.id),
+                    request.durationFilter < 0
+                        || transaction.isUnfinished
+                            && now - transaction.startedAt > request.durationFilter
+                else { return nil }
+                return Listed(
+                    transactionalID: id, producerID: transaction.producer.id,
+                    transactionState: transaction.stateName)
+            }
+        }
+    }
+
+    func describeTransactions(
+        _ request: Kafka.DescribeTransactions.Request,
+        for call: KafkaCall<Kafka.DescribeTransactions>
+    ) {
+        typealias Described = Kafka.DescribeTransactions.Response.Transaction
+        let image = partitions.metadata.current
+        let answered: ServiceCall<[Described]> = call.forService {
+            call.respond(.init(transactionStates: (try? $0.get()) ?? []))
+        }
+        answered.gather(request.transactionalIDs.withoutRepetition { $0 }) { id, part in
+            let found: ServiceCall<Transaction> = part.part { result in
+                guard case .success(let known) = result else {
+                    return part.succeed([Described(error: result.code(), transactionalID: id)])
+                }
+                var written: [TopicPartition] = []
+                for case .partition(let added) in known.participants { written.append(added) }
+                let topics = written.byTopic.compactMap { topic, numbers in
+                    image.topics[topic].map { Described.Topic(name: $0.name, partitions: numbers) }
+                }
+                let visibility = transactions.visibility(for: call.caller)
+                part.succeed([
+                    Described(
+                        transactionalID: id, transactionState: known.stateName,
+                        transactionTimeoutMilliseconds: Int32(clamping: known.timeout.milliseconds),
+                        transactionStartTime: known.isUnfinished ? known.startedAt : -1,
+                        producerID: known.producer.id, producerEpoch: known.producer.epoch,
+                        topics: visibility.filter(topics) { .topic($0.name) })
+                ])
+            }
+            transactions.describe(id, found)
+        }
+    }
+
+    func describeProducers(
+        _ request: Kafka.DescribeProducers.Request, for call: KafkaCall<Kafka.DescribeProducers>
+    ) {
+        typealias Topic = Kafka.DescribeProducers.Response.Topic
+        let topics = request.topics.withoutRepetition { $0.name }.map {
+            (name: $0.name, numbers: $0.partitions.withoutRepetition { $0 })
+        }
+        let requests = topics.flatMap { topic in
+            topic.numbers.map {
+                ProducersRequest(partition: PartitionName(topic: topic.name, partition: $0))
+            }
+        }
+        partitions.performAll(
+            requests,
+            call.forService { result in
+                var rest = ((try? result.get()) ?? [])[...]
+                let answers = topics.map { topic in
+                    Topic(
+                        name: topic.name,
+                        partitions: topic.numbers.map { number in
+                            var answer = Topic.Partition(partition: number)
+                            switch rest.popFirst() {
+                            case .success(let known)?:
+                                answer.activeProducers = known.map(Topic.Partition.Producer.init)
+                            case .failure(let error)?:
+                                (answer.error, answer.errorMessage) = error.kafkaAnswer
+                            case nil: break
+                            }
+                            return answer
+                        })
+                }
+                call.respond(.init(topics: answers))
+            })
+    }
+}
+
+extension Kafka.DescribeProducers.Response.Topic.Partition.Producer {
+    fileprivate init(_ known: ProducersRequest.Producer) {
+        self.init(
+            producerID: known.id, producerEpoch: Int32(known.epoch),
+            lastSequence: known.lastSequence,
+            lastTimestamp: known.lastTimestamp, coordinatorEpoch: known.coordinatorEpoch,
+            currentTransactionStartOffset: known.transactionStart?.rawValue ?? -1)
+    }
+}
+
+extension Result where Failure == Essentials.Failure {
+    /// The code by which a producer decides what to do; `nil` for success.
+    ///
+    /// - Parameter knowsFencing: the version of its request has `PRODUCER_FENCED`.
+    fileprivate func code(knowsFencing: Bool = true) -> ErrorCode? {
+        guard case .failure(let error) = self else { return nil }
+        return error.code == .producerFenced && !knowsFencing
+            ? .invalidProducerEpoch : error.groupCode
+    }
+}

@@ -1,0 +1,209 @@
+import CommandSupport
+import Configuration
+import Essentials
+import Glibc
+import Metadata
+import Quorum
+import Raft
+import Storage
+
+/// The layout of a dev cluster: the ID, port and directories of every node.
+struct DevPlan {
+    struct Node: Sendable, Hashable {
+        var role: NodeConfiguration.Role
+        var id: Int32
+        var port: Int
+        /// Brokers only.
+        var rack: String?
+        /// `DIR/<role>-<id>`.
+        var directory: String
+        /// The number of log directories.
+        var logDirectories = 1
+
+        var name: String { "\(role.rawValue) \(id)" }
+        var dataDirectory: String { directory + "/data" }
+        /// All log directories, starting with `dataDirectory`.
+        var dataDirectories: [String] {
+            (0..<logDirectories).map { $0 == 0 ? dataDirectory : "\(dataDirectory)-\($0 + 1)" }
+        }
+        var logPath: String { directory + "/node.log" }
+        var configurationPath: String { directory + "/node.properties" }
+    }
+
+    static let host = "127.0.0.1"
+    /// Controller IDs start here; broker IDs start at 1.
+    static let firstControllerID: Int32 = 1_001
+    /// The offset of the controller ports from the broker ports.
+    static let controllerPortDistance = 10_000
+
+    let directory: String
+    let controllers: [Node]
+    let brokers: [Node]
+    /// The `key=value` overrides for every node.
+    let settings: [String]
+    let securityProtocol: SecurityProtocol
+
+    init(
+        directory: String, controllers: Int, brokers: Int, logDirectories: Int = 1, port: Int,
+        securityProtocol: SecurityProtocol = .plaintext, settings: [String]
+    ) {
+        self.directory = directory
+        self.settings = settings
+        self.securityProtocol = securityProtocol
+        self.controllers = (0..<controllers).map { index in
+            let id = Self.firstControllerID + Int32(index)
+            return Node(
+                role: .controller, id: id, port: port + Self.controllerPortDistance + index,
+                rack: nil, directory: "\(directory)/controller-\(id)")
+        }
+        self.brokers = (0..<brokers).map { index in
+            let id = 1 + Int32(index)
+            return Node(
+                role: .broker, id: id, port: port + index, rack: "r\(id)",
+                directory: "\(directory)/broker-\(id)", logDirectories: logDirectories)
+        }
+    }
+
+    var nodes: [Node] { controllers + brokers }
+    var bootstrap: String { "\(Self.host):\(brokers.first?.port ?? 0)" }
+    var clusterFile: String { directory + "/cluster.json" }
+
+    /// Loads the first node's configuration, whose security settings all nodes share.
+    ///
+    /// Call `prepare` first.
+    func firstConfiguration() throws -> NodeConfiguration {
+        try NodeConfiguration.load(
+            file: nodes.first?.configurationPath, environment: processEnvironment(), overrides: [])
+    }
+
+    /// Throws if another process is listening on one of the nodes' ports.
+    func checkPorts() throws(CommandFailure) {
+        for node in nodes
+        where PortProbe.isTaken(Endpoint(host: Self.host, port: node.port)) {
+            throw CommandFailure(
+                "port \(node.port) for \(node.name) is already in use; "
+                    + "stop the process that uses it, or choose other ports with --port")
+        }
+    }
+
+    /// Writes every node's configuration and formats new directories.
+    ///
+    /// - Returns: Whether the cluster already existed.
+    func prepare() throws -> Bool {
+        var clusterID: String?
+        for node in nodes {
+            if let found = try MetaProperties.read(from: node.dataDirectory) {
+                _ = try MetaProperties.check(
+                    node.dataDirectory, nodeID: NodeID(node.id), clusterID: clusterID)
+                clusterID = found.clusterID
+            }
+        }
+        try checkControllerCount(isNew: clusterID == nil)
+        let cluster = clusterID ?? UniqueID.random().description
+        for node in nodes {
+            try makeDirectories(node.directory)
+            try writeConfiguration(of: node)
+        }
+        try format(cluster)
+        return clusterID != nil
+    }
+
+    /// Formats the nodes' directories.
+    ///
+    /// The controllers of a new cluster are its initial voters. A controller that is added later, or has lost its data,
+    /// joins as an observer.
+    private func format(_ cluster: String) throws {
+        var directories: [Int32: DirectoryID] = [:]
+        for node in controllers {
+            directories[node.id] =
+                try MetaProperties.read(from: node.dataDirectory)?.directoryID ?? .random()
+        }
+        // An interrupted first start can safely be redone, because no vote is cast before a controller runs.
+        let isNew = try !controllers.contains { try hasRun($0) }
+        let voters = VoterSet(
+            controllers.map { node in
+                Voter(
+                    id: NodeID(node.id), directory: directories[node.id], host: Self.host,
+                    port: node.port)
+            })
+        let first =
+            isNew
+            ? FirstMetadata(voters: voters, level: MetadataFeatures.supported.upperBound)
+            : FirstMetadata()
+        for node in nodes {
+            let isFormatted = try MetaProperties.read(from: node.dataDirectory) != nil
+            if node.role == .controller, isNew || !isFormatted {
+                try makeDirectories(node.dataDirectory)
+                // Write the metadata first, because a directory with meta.properties counts as formatted.
+                try first.write(to: node.dataDirectory)
+            }
+            for path in node.dataDirectories where try MetaProperties.read(from: path) == nil {
+                let id = path == node.dataDirectory ? directories[node.id] : nil
+                try MetaProperties(
+                    clusterID: cluster, nodeID: NodeID(node.id), directoryID: id ?? .random()
+                ).write(to: path)
+            }
+        }
+    }
+
+    /// Returns whether the controller has ever been started with its current data.
+    private func hasRun(_ node: Node) throws -> Bool {
+        let fileSystem: any FileSystem = .local
+        let folder = node.dataDirectory + "/" + LogDirectory.metadataFolder
+        guard try fileSystem.isDirectory(folder) else { return false }
+        return try fileSystem.contents(of: folder).contains { !SnapshotFile.isBootstrap($0) }
+    }
+
+    /// Throws if there are fewer controllers than before, because the remaining voters might not form a majority.
+    private func checkControllerCount(isNew: Bool) throws {
+        guard !isNew else { return }
+        var existing = 0
+        while true {
+            let id = Self.firstControllerID + Int32(existing)
+            let path = "\(directory)/controller-\(id)/data"
+            guard try MetaProperties.read(from: path) != nil else { break }
+            existing += 1
+        }
+        guard existing <= controllers.count else {
+            throw CommandFailure(
+                "\(directory) contains a cluster with \(existing) controllers; start it with "
+                    + "--controllers \(existing), or use another --data directory")
+        }
+    }
+
+    /// Validates and writes a node's configuration file.
+    private func writeConfiguration(of node: Node) throws {
+        let servers = controllers.map { "\(Self.host):\($0.port)" }
+        // All nodes share one machine, so divide its cores among the brokers.
+        let loops = max(1, availableCores() / max(1, brokers.count))
+        var lines = [
+            "# Written by `millrace dev` at every start.",
+            "process.roles=\(node.role.rawValue)",
+            "node.id=\(node.id)",
+            "listeners=\(securityProtocol.rawValue)://\(Self.host):\(node.port)",
+            "controller.quorum.bootstrap.servers=\(servers.joined(separator: ","))",
+            "log.dirs="
+                + node.dataDirectories.joined(separator: ",").replacing("\\", with: "\\\\"),
+        ]
+        if let rack = node.rack { lines.append("broker.rack=\(rack)") }
+        // A shared advertised address would send every client to the same node.
+        let chosen = Set(lines.map { $0.prefix { $0 != "=" } } + ["advertised.listeners"])
+        for setting in settings where chosen.contains(setting.prefix { $0 != "=" }) {
+            throw CommandFailure(
+                "--set \(setting): `millrace dev` sets \(setting.prefix { $0 != "=" }) for each node; "
+                    + "remove this option")
+        }
+        lines.append("num.network.threads=\(loops)")
+        // There is no DNS record or load balancer to wait for on one machine.
+        if node.role == .controller { lines.append("broker.stabilization.ms=1000") }
+        // Validate the overrides as overrides, so that an error names the offending argument.
+        _ = try NodeConfiguration.load(
+            properties: lines.joined(separator: "\n"), path: node.configurationPath,
+            environment: processEnvironment(), overrides: settings)
+        for setting in settings {
+            lines.removeAll { $0.hasPrefix(setting.prefix { $0 != "=" } + "=") }
+            lines.append(setting)
+        }
+        try writeAtomically(lines.joined(separator: "\n") + "\n", to: node.configurationPath)
+    }
+}

@@ -1,0 +1,248 @@
+import CommandSupport
+import Configuration
+import Essentials
+import Glibc
+
+/// Starts, monitors and gracefully stops the nodes of a dev cluster.
+///
+/// One task owns the supervisor and receives all events through a single queue.
+struct DevSupervisor {
+    enum Event: Sendable {
+        case stop(reason: String)
+        case exited(node: Int32, pid: pid_t, ChildProcess.Exit)
+        case startAgain(node: Int32)
+        /// The node logs are due for a size check.
+        case rotateLogs
+        case waitingFor(String)
+        /// The cluster is ready; the payload lists the controllers that are not voters.
+        case ready(withoutVote: [DevPlan.Node])
+        /// The nodes being stopped did not exit in time.
+        case outOfPatience(round: Int)
+    }
+
+    /// The thread-safe event queue.
+    struct Events: Sendable {
+        let stream: AsyncStream<Event>
+        private let continuation: AsyncStream<Event>.Continuation
+
+        init() {
+            (stream, continuation) = AsyncStream.makeStream()
+        }
+
+        func yield(_ event: Event) {
+            continuation.yield(event)
+        }
+
+        func yield(_ event: Event, after delay: Duration) {
+            Task { [continuation] in
+                try? await Task.sleep(for: delay)
+                continuation.yield(event)
+            }
+        }
+    }
+
+    let plan: DevPlan
+    let restart: Bool
+    let resumed: Bool
+    let events: Events
+
+    /// The time that nodes have to shut down gracefully.
+    private static let patience: Duration = .seconds(20)
+
+    /// The interval between log size checks.
+    private static let logInterval: Duration = .seconds(10)
+
+    private let executable = ChildProcess.ownExecutable()
+    private var pids: [Int32: pid_t] = [:]
+    /// The number of consecutive restarts of each node.
+    private var restarts: [Int32: Int] = [:]
+    private var starts: [Int32: MonotonicTime] = [:]
+    /// A node that has run this long counts as stable, which resets its restart backoff.
+    private static let provingTime: Duration = .seconds(2)
+    private let pipeForChildren: Int32
+
+    init(plan: DevPlan, restart: Bool, resumed: Bool, events: Events) {
+        self.plan = plan
+        self.restart = restart
+        self.resumed = resumed
+        self.events = events
+        var ends: [Int32] = [-1, -1]
+        if pipe(&ends) == 0 {
+            // Only this process holds the write end, so the children read end-of-file when it exits for any reason.
+            for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        }
+        pipeForChildren = ends[0]
+    }
+
+    mutating func run() async throws {
+        let count =
+            counted(plan.controllers.count, "controller") + " and "
+            + counted(plan.brokers.count, "broker")
+        say("\(resumed ? "Resuming" : "Starting") \(count) on \(plan.directory)")
+        do {
+            for node in plan.nodes { try start(node) }
+            let readiness = Task { [plan, events] in
+                await DevReadiness(plan: plan, events: events).waitUntilReady()
+            }
+            defer { readiness.cancel() }
+            try await handleEvents()
+        } catch {
+            await stopAll()
+            throw error
+        }
+        await stopAll()
+    }
+
+    private mutating func handleEvents() async throws {
+        var isReady = false
+        rotateLogs()
+        for await event in events.stream {
+            switch event {
+            case .stop(let reason):
+                say("Stopping: \(reason)")
+                return
+            case .exited(let id, let pid, let exit):
+                guard let node = plan.nodes.first(where: { $0.id == id }), pids[id] == pid else {
+                    continue
+                }
+                pids[id] = nil
+                try ClusterFile.write(plan, pids: pids)
+                let text = "\(node.name) (pid \(pid)) \(exit); log: \(node.logPath)"
+                if let line = ClusterFile.lastLine(of: node.logPath) {
+                    say("\(text)\n  last line: \(line)")
+                } else {
+                    say(text)
+                }
+                try planRestart(of: node, isReady: isReady)
+            case .startAgain(let id):
+                guard let node = plan.nodes.first(where: { $0.id == id }), pids[id] == nil else {
+                    continue
+                }
+                try start(node)
+                say("Restarted \(node.name), pid \(pids[id] ?? 0)")
+            case .rotateLogs:
+                rotateLogs()
+            case .waitingFor(let what):
+                say("Still waiting for \(what)")
+            case .ready(let withoutVote):
+                isReady = true
+                restarts = [:]
+                printWelcome(withoutVote)
+            case .outOfPatience: break
+            }
+        }
+    }
+
+    private func rotateLogs() {
+        for node in plan.nodes {
+            do {
+                try LogRotation.rotate(node.logPath)
+            } catch {
+                say("\(error)")
+            }
+        }
+        events.yield(.rotateLogs, after: Self.logInterval)
+    }
+
+    private mutating func planRestart(of node: DevPlan.Node, isReady: Bool) throws {
+        guard restart else {
+            guard isReady else {
+                throw CommandFailure("\(node.name) exited before the cluster was ready")
+            }
+            guard !pids.isEmpty else { throw CommandFailure("all nodes have exited") }
+            return
+        }
+        if let start = starts[node.id], SystemClock.now - start > Self.provingTime {
+            restarts[node.id] = 0
+        }
+        let attempts = restarts[node.id, default: 0]
+        restarts[node.id] = attempts + 1
+        // 0.1 s at first, doubling to 12.8 s, so that a node that can't run is not started without pause.
+        let backoff = Backoff(initial: .milliseconds(100), limit: .milliseconds(12_800))
+        events.yield(.startAgain(node: node.id), after: backoff.pause(after: attempts + 1))
+    }
+
+    private mutating func start(_ node: DevPlan.Node) throws(CommandFailure) {
+        let pid = try ChildProcess.spawn(
+            executable: executable,
+            arguments: [
+                node.role.rawValue, "--config", node.configurationPath,
+                "--parent-pipe", String(ChildProcess.parentPipe),
+            ], logPath: node.logPath, pipe: pipeForChildren)
+        pids[node.id] = pid
+        starts[node.id] = SystemClock.now
+        ChildProcess.watch(pid) { [events, id = node.id] exit in
+            events.yield(.exited(node: id, pid: pid, exit))
+        }
+        try ClusterFile.write(plan, pids: pids)
+    }
+
+    /// Stops the brokers first, so that they can transfer their leaderships, and then the controllers.
+    private mutating func stopAll() async {
+        await stop(plan.brokers, round: 0)
+        await stop(plan.controllers, round: 1)
+        do {
+            try ClusterFile.write(plan, pids: [:])
+        } catch {
+            printError("millrace: \(error)")
+        }
+        say("Stopped; the data is in \(plan.directory)")
+    }
+
+    private mutating func stop(_ nodes: [DevPlan.Node], round: Int) async {
+        let ids = Set(nodes.map(\.id))
+        for (id, pid) in pids where ids.contains(id) { kill(pid, SIGTERM) }
+        events.yield(.outOfPatience(round: round), after: Self.patience)
+        guard pids.keys.contains(where: ids.contains) else { return }
+        for await event in events.stream {
+            switch event {
+            case .exited(let id, let pid, let exit) where pids[id] == pid:
+                pids[id] = nil
+                if exit.code != 0, let node = plan.nodes.first(where: { $0.id == id }) {
+                    say("\(node.name) (pid \(pid)) \(exit); log: \(node.logPath)")
+                }
+            case .outOfPatience(round):
+                for (id, pid) in pids where ids.contains(id) {
+                    say("Node \(id) (pid \(pid)) did not shut down in time; killing it")
+                    kill(pid, SIGKILL)
+                }
+            case .exited, .outOfPatience, .stop, .startAgain, .rotateLogs, .waitingFor, .ready:
+                break
+            }
+            guard pids.keys.contains(where: ids.contains) else { return }
+        }
+    }
+
+    private func printWelcome(_ withoutVote: [DevPlan.Node]) {
+        let program = shellQuoted(CommandLine.arguments.first ?? "millrace")
+        let option = plan.brokers.first?.port == 9092 ? "" : " --bootstrap \(plan.bootstrap)"
+        say(
+            """
+            Ready. Bootstrap address: \(plan.bootstrap)
+            Try, in another terminal:
+              \(program) topic create greetings --partitions 6\(option)
+              echo hello | \(program) produce greetings\(option)
+              \(program) consume greetings --from-beginning --exit-at-end\(option)
+              \(program) quorum status\(option)
+            Ctrl-C stops the cluster and keeps the data.
+            """)
+        if (try? plan.firstConfiguration().servesConsole) != false {
+            let scheme = plan.securityProtocol.usesTLS ? "https" : "http"
+            say("Web console: \(scheme)://\(plan.bootstrap)/console/")
+        }
+        if plan.securityProtocol != .plaintext {
+            say("These commands need --profile, or --ca and credentials; see their --help.")
+        } else if (try? plan.firstConfiguration().authorization) != .enforce {
+            say("Security is disabled: every user of this machine has full access to the cluster.")
+        }
+        for node in withoutVote {
+            say(
+                "\(node.name) is an observer; to make it a voter, run:\n  \(program) quorum add-voter "
+                    + "\(node.id)@\(DevPlan.host):\(node.port)\(option)")
+        }
+    }
+
+    private func say(_ text: String) {
+        StandardOutput.announce(text)
+    }
+}

@@ -1,0 +1,89 @@
+import AdminProtos
+import BrokerServices
+import Controller
+import Essentials
+import Metadata
+import NIOCore
+import NodeCore
+import Quorum
+import RPC
+import Replicas
+import Storage
+
+/// What this broker knows itself, whether or not a controller leads.
+struct NodeService: Sendable {
+    let clusterID: String
+    let local: NodeID
+    let metadata: BrokerMetadata
+    let replicas: ReplicaManager
+    let load: LoadReporter
+    let measures: NodeMeasures
+    let checks: BrokerChecks
+    let lifecycle: BrokerLifecycle
+    let queues: QueueRegistry
+    let authorizer: Authorizer
+    /// The quorum as this broker sees it.
+    let quorum: @Sendable () async throws -> QuorumView
+
+    /// Registers `millrace.v1.Admin/DescribeNode`.
+    func register(in router: inout Router) {
+        router.unary(MethodPath.describeNode) {
+            (_: WireDescribeNodeRequest, context) -> WireDescribeNodeResponse in
+            WireDescribeNodeResponse(try await describe(for: context.caller), role: "broker")
+        }
+    }
+
+    func describe(for caller: Caller) async throws -> NodeDescription {
+        try authorizer.require(.describeCluster, of: caller)
+        return NodeDescription(
+            clusterID: clusterID, id: local, quorum: try await quorum(), image: metadata.current,
+            problems: try await (checks.problems() + problems).map { HealthFinding($0) } + notes,
+            disks: try await disks())
+    }
+
+    /// Whether `broker` may be stopped, by this broker's metadata and the readiness that it was last sent.
+    func safetyOfStop(of broker: NodeID) -> HealthVerdict {
+        metadata.current.safetyOfStop(of: broker, ready: lifecycle.readiness?.readyBrokers)
+    }
+
+    private func disks() async throws -> [DiskDescription] {
+        let (rooms, forecasts) = try await replicas.controlLoop.submit { [load] in
+            (load.rooms, load.forecasts)
+        }.get()
+        return replicas.disks.disks.map { disk in
+            let path = disk.directory.path
+            return DiskDescription(
+                path: path,
+                error: disk.directory.health.failure.map { "\($0)" }
+                    ?? (disk.isFull ? "it is full" : nil),
+                room: rooms[path], timeUntilFull: forecasts[path]?.timeUntilFull)
+        } + replicas.disks.unusable.map { DiskDescription(path: $0.path, error: "\($0.reason)") }
+    }
+
+    /// What the operator should fix, each in a sentence that names the place.
+    ///
+    /// `millrace cluster` shows them below the table of nodes.
+    private var problems: [String] {
+        let bad = replicas.disks.disks.compactMap { disk -> String? in
+            let path = disk.directory.path
+            if let finding = disk.failureFinding { return finding }
+            return disk.isFull ? "log directory \(path) is full; free some space there" : nil
+        }
+        let strays = replicas.disks.strayCount
+        let setAside =
+            strays == 0
+            ? []
+            : [
+                "\(strays) logs are set aside; `millrace topic restore` shows them and brings them back"
+            ]
+        let limits = replicas.environment.limits.problems + measures.limitRefusals.problems
+        let findings = bad + limits
+        return findings + replicas.environment.unreadableLogs.findings + queues.problems
+            + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }
+            + setAside + replicas.stalls + measures.problems
+    }
+
+    private var notes: [HealthFinding] {
+        replicas.environment.lostRecords.notes.map { HealthFinding($0, isNote: true) }
+    }
+}

@@ -1,0 +1,96 @@
+import Configuration
+import Essentials
+import Logging
+import NIOCore
+import NodeCore
+import Port
+import RPC
+
+/// The open ports of a node, and what keeps their certificates and the keys for tokens up to date.
+struct NodeListeners: Sendable {
+    private static let checkInterval = Duration.seconds(1)
+    private static let pauseBetweenWarnings = Duration.seconds(60)
+
+    /// By name.
+    private(set) var all: [String: Listener] = [:]
+    /// `nil` if no listener has TLS.
+    let serverTLS: TLSContext?
+    let auditFile: AuditFile?
+    private var upkeep: [Task<Void, Never>] = []
+
+    /// Opens all of `listeners`, each with the same doors.
+    init(
+        _ configuration: NodeConfiguration, doors: [any Door], security: NodeSecurity,
+        memory: MemoryBudget, group: any EventLoopGroup, logger: Logger
+    ) async throws {
+        serverTLS = security.serverTLS
+        let audit = security.authorizer.audit
+        auditFile = audit.file
+        let tls = security.serverTLS.map { context in
+            TLSDoor(context) {
+                security.authenticator.identify($0, subject: $1)
+            } onFailure: {
+                audit.authenticationFailed($0, by: "tls", "\($1)", event: "TLS handshake failed")
+            }
+        }
+        var secured: [Listener] = []
+        for address in configuration.listeners {
+            let usesTLS = configuration.securityProtocols[address.name]?.usesTLS == true
+            do {
+                let listener = try await Listener.start(
+                    host: address.endpoint.bindHost, port: address.endpoint.port,
+                    name: address.name,
+                    entrance: usesTLS ? tls : nil, doors: doors, limits: PortLimits(configuration),
+                    memory: memory, group: group, logger: logger)
+                all[address.name] = listener
+                if usesTLS { secured.append(listener) }
+            } catch {
+                await stop(grace: .zero)
+                throw error
+            }
+        }
+        upkeep.append(Task { await memory.trimHeapAfterOverloads() })
+        if let context = security.serverTLS {
+            keepUp("the certificates", logger) { [secured] in
+                try security.credentials.tls?().reload()
+                guard try context.reload() else { return }
+                logger.notice("new certificates are in use")
+                for listener in secured { listener.renewConnections() }
+            }
+        }
+        if let keys = security.authenticator.tokens?.keys {
+            keepUp("the keys for tokens", logger) { try await keys.refresh() }
+        }
+        if let file = audit.file { keepUp("the audit log", logger) { file.poll() } }
+    }
+
+    private mutating func keepUp(
+        _ what: String, _ logger: Logger, _ renew: @escaping @Sendable () async throws -> Void
+    ) {
+        let task = Task {
+            var warnings = TokenBucket()
+            while !Task.isCancelled {
+                do {
+                    try await renew()
+                } catch {
+                    if warnings.admit(oncePer: Self.pauseBetweenWarnings, now: SystemClock.now) {
+                        logger.warning(
+                            "\(what) can't be renewed; earlier ones stay in use",
+                            metadata: ["reason": "\(error)"])
+                    }
+                }
+                try? await Task.sleep(for: Self.checkInterval)
+            }
+        }
+        upkeep.append(task)
+    }
+
+    /// Takes no new connections and requests, lets those that run end for up to `grace`, then closes.
+    func stop(grace: Duration) async {
+        for task in upkeep { task.cancel() }
+        await withTaskGroup(of: Void.self) { group in
+            for listener in all.values { group.addTask { await listener.stop(grace: grace) } }
+        }
+        await auditFile?.flush(within: .seconds(2))
+    }
+}

@@ -1,0 +1,57 @@
+import Console
+import Essentials
+import NIOCore
+package import RPC
+import Records
+
+/// Serves the console's files to browsers.
+///
+/// They hold no data, so anybody gets them; the console asks for its data as any other client does.
+package enum ConsolePages {
+    static let folder = "/console/"
+
+    private static let ways = ["/", "/console"]
+    private static let contentTypes: [Substring: String] = [
+        "html": "text/html; charset=utf-8", "css": "text/css; charset=utf-8",
+        "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml",
+    ]
+    /// Records are written by strangers: even if one got into a page as markup, it could run and load nothing.
+    private static let headers: [(name: String, value: String)] = [
+        (
+            "content-security-policy",
+            "default-src 'self'; base-uri 'none'; form-action 'none'; object-src 'none'; "
+                + "frame-ancestors 'none'"
+        ),
+        ("x-content-type-options", "nosniff"), ("referrer-policy", "same-origin"),
+    ]
+
+    /// Whether a path is the console's, or leads there.
+    static func contains(_ path: String) -> Bool { ways.contains(path) || path.hasPrefix(folder) }
+
+    package static func register(in router: inout Router) {
+        for path in ways {
+            router.page(path) { call in
+                // The address is relative, so that it is right behind a proxy that adds a prefix.
+                call.respond(
+                    page: ByteBuffer(), contentType: "text/plain", httpStatus: 302,
+                    headers: [("location", String(folder.dropFirst()))])
+            }
+        }
+        var number = 0
+        while let file = millrace_console_file_at(number)?.pointee {
+            number += 1
+            let name = String(cString: file.name)
+            let bytes = UnsafeRawBufferPointer(start: file.bytes, count: file.count)
+            let page = ByteBuffer(bytes: bytes)
+            let tag = "\"\(String(CRC32C.checksum(bytes), radix: 16))-\(bytes.count)\""
+            let type =
+                name.split(separator: ".").last.flatMap { contentTypes[$0] }
+                ?? "application/octet-stream"
+            for path in name == "index.html" ? [folder, folder + name] : [folder + name] {
+                router.page(path) {
+                    $0.respond(page: page, contentType: type, tag: tag, headers: headers)
+                }
+            }
+        }
+    }
+}

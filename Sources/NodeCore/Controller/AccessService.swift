@@ -1,0 +1,49 @@
+package import Access
+package import Configuration
+package import Essentials
+
+/// Reports what this broker knows of its clients: their permissions, their usage and their denials.
+package struct AccessService: Sendable {
+    private let authorizer: Authorizer
+    private let usage: ClientUsage
+
+    package init(_ security: NodeSecurity) {
+        authorizer = security.authorizer
+        usage = security.usage
+    }
+
+    package var mode: NodeConfiguration.Authorization { authorizer.mode }
+
+    /// Returns how the ACLs decide a request that `user` would send from `host`.
+    package func explain(
+        _ operation: String, on resource: (kind: String, name: String), user: String, host: String,
+        for caller: Caller
+    ) throws(Failure) -> AccessPolicy.Verdict {
+        try authorizer.require(.describeCluster, of: caller)
+        guard let image = authorizer.image else { throw Authorizer.notReady }
+        let kind = try AccessResource.Kind(name: resource.kind)
+        return authorizer.policy.decide(
+            try AccessOperation(name: operation),
+            AccessRule.Scope(AccessResource(kind, resource.name)), user: user, host: host, in: image
+        )
+    }
+
+    package func clients(for caller: Caller) throws(Failure)
+        -> [(name: ClientName, totals: UsageLedger.Totals, throttle: Throttle?)]
+    {
+        try authorizer.require(.describeCluster, of: caller)
+        return usage.clients
+    }
+
+    package func recentRefusals(for caller: Caller) throws(Failure) -> [AuditLog.Refusal] {
+        try authorizer.require(.describeCluster, of: caller)
+        return authorizer.audit.recentRefusals
+    }
+
+    /// Returns the operations that the caller may perform on the cluster.
+    package func clusterOperations(of caller: Caller) -> [AccessOperation] {
+        AccessResource.Kind.cluster.operations.filter {
+            authorizer.allows($0, .cluster, to: caller)
+        }
+    }
+}

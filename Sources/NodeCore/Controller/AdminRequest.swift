@@ -1,0 +1,97 @@
+import Access
+import AccessProtos
+import AdminProtos
+import Controller
+package import Essentials
+package import SwiftProtobuf
+
+/// A request that the active controller serves; Kafka's admin requests are translated into these.
+///
+/// The node that the client has called authorizes it, and forwards it in its own name.
+package protocol AdminRequest: Message, Sendable {
+    var adminOperation: AdminOperation { get }
+}
+
+extension Authorizer {
+    package func require(request: any AdminRequest, of caller: Caller) throws(Failure) {
+        try require(request.adminOperation, of: caller)
+        guard let request = request as? WireAlterAccessRequest, !request.validateOnly else {
+            return
+        }
+        for change in request.changes { audit.asked(caller, for: "\(try AccessChange(change))") }
+        (caller.grants as? Grants)?.exemptBriefly()
+    }
+}
+
+// MARK: Topics and configs
+
+extension WireCreateTopicRequest: AdminRequest {
+    var adminOperation: AdminOperation { .createTopic(name) }
+}
+
+extension WireDeleteTopicRequest: AdminRequest {
+    var adminOperation: AdminOperation { .deleteTopic(name) }
+}
+
+extension WireCreatePartitionsRequest: AdminRequest {
+    var adminOperation: AdminOperation { .createPartitions(topic: name) }
+}
+
+extension WireDescribeConfigsRequest: AdminRequest {
+    var adminOperation: AdminOperation {
+        .describeConfigs(topic: resourceType == .topic ? resourceName : nil)
+    }
+}
+
+extension WireAlterConfigsRequest: AdminRequest {
+    var adminOperation: AdminOperation {
+        .alterConfigs(topic: resourceType == .topic ? resourceName : nil)
+    }
+}
+
+// MARK: The cluster
+
+protocol DescribingCluster: AdminRequest {}
+
+extension DescribingCluster {
+    var adminOperation: AdminOperation { .describeCluster }
+}
+
+extension WireDescribeAccessRequest: DescribingCluster {}
+extension WireDescribeClusterRequest: DescribingCluster {}
+extension WireDescribeFeaturesRequest: DescribingCluster {}
+extension WireDescribeLoadRequest: DescribingCluster {}
+extension WireDescribeQuorumRequest: DescribingCluster {}
+extension WirePlanDrainRequest: DescribingCluster {}
+
+protocol DescribingMetadata: AdminRequest {}
+
+extension DescribingMetadata {
+    var adminOperation: AdminOperation { .describeMetadata }
+}
+
+extension WireDescribeChangesRequest: DescribingMetadata {}
+extension WireDumpMetadataRequest: DescribingMetadata {}
+extension WireShowMetadataRequest: DescribingMetadata {}
+
+protocol AlteringCluster: AdminRequest {}
+
+extension AlteringCluster {
+    package var adminOperation: AdminOperation { .alterCluster }
+}
+
+extension WireAddVoterRequest: AlteringCluster {}
+extension WireAlterAccessRequest: AlteringCluster {}
+extension WireAlterPartitionReassignmentsRequest: AlteringCluster {}
+extension WireElectLeadersRequest: AlteringCluster {}
+extension WireRemoveVoterRequest: AlteringCluster {}
+extension WireRestoreTopicRequest: AlteringCluster {}
+extension WireTransferLeadershipRequest: AlteringCluster {}
+extension WireUnregisterBrokerRequest: AlteringCluster {}
+extension WireUpdateFeaturesRequest: AlteringCluster {}
+extension WireValidateVoterChangeRequest: AlteringCluster {}
+
+/// Refuses a name that is longer than any topic's, for methods whose results repeat it for each partition (X4).
+package func checkLength(ofTopicName name: String) throws(Failure) {
+    if name.utf8.count > 249 { try ControllerState.checkName(name) }
+}

@@ -1,0 +1,123 @@
+package import AdminProtos
+package import Controller
+package import Essentials
+import NIOCore
+import PeerProtos
+import RPC
+package import Replication
+import SwiftProtobuf
+
+/// Asks the active controller over RPC.
+package struct ControllerClient: ControllerPeer {
+    /// How long an answer may take where the caller does not say.
+    private static let patience = Duration.seconds(5)
+
+    package let forwarder: ActiveControllerForwarder
+
+    package init(forwarder: ActiveControllerForwarder) {
+        self.forwarder = forwarder
+    }
+
+    package func register(
+        _ request: RegistrationRequest, timeout: Duration,
+        completion: @escaping @Sendable (Result<RegistrationReply, Failure>) -> Void
+    ) {
+        ask(
+            MethodPath.registerBroker, WireRegisterBrokerRequest(request), timeout: timeout,
+            { (response: WireRegisterBrokerResponse) in RegistrationReply(response) },
+            completion: completion)
+    }
+
+    package func heartbeat(
+        _ request: HeartbeatRequest, timeout: Duration,
+        completion: @escaping @Sendable (Result<HeartbeatReply, Failure>) -> Void
+    ) {
+        ask(
+            MethodPath.heartbeat, WireHeartbeatRequest(request), timeout: timeout,
+            { (response: WireHeartbeatResponse) in HeartbeatReply(response) },
+            completion: completion)
+    }
+
+    /// On the control loop, without a task and without another thread.
+    private func ask<Response: Message, Answer: Sendable>(
+        _ path: String, _ request: some Message, timeout: Duration,
+        _ read: @escaping @Sendable (Response) -> Answer,
+        completion: @escaping @Sendable (Result<Answer, Failure>) -> Void
+    ) {
+        do throws(Failure) {
+            let body = try PayloadEncoding.protobuf.encode(request)
+            forwarder.call(path, body, timeout: timeout) { answer in
+                completion(
+                    Result { () throws(Failure) in
+                        read(
+                            try PayloadEncoding.protobuf.decode(
+                                Response.self, from: try answer.get()))
+                    })
+            }
+        } catch {
+            completion(.failure(error))
+        }
+    }
+
+    package func alterPartition(
+        _ request: AlterPartitionRequest
+    ) async throws -> [TopicPartition: ISRProposalOutcome] {
+        let response: WireAlterPartitionResponse = try await forwarder.call(
+            MethodPath.alterPartition, WireAlterPartitionRequest(request),
+            timeout: Self.patience)
+        return response.outcomes
+    }
+
+    package func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportAnswer] {
+        let response: WireReportReplicasResponse = try await forwarder.call(
+            MethodPath.reportReplicas, WireReportReplicasRequest(report),
+            timeout: Self.patience)
+        return response.answers
+    }
+
+    /// Tells what this broker's partitions cost; the answer is whether the controller wants to be told everything.
+    ///
+    /// Called and answered on the control loop.
+    package func reportLoad(
+        _ report: LoadReport, completion: @escaping @Sendable (Result<Bool, Failure>) -> Void
+    ) {
+        ask(
+            MethodPath.reportLoad, WireReportLoadRequest(report), timeout: Self.patience,
+            { (response: WireReportLoadResponse) in response.wantsAll }, completion: completion)
+    }
+
+    /// Makes a topic as any client may.
+    ///
+    /// - Parameter validateOnly: only finds out whether it could be made.
+    @discardableResult
+    package func createTopic(
+        _ topic: NewTopic, validateOnly: Bool = false
+    ) async throws -> WireCreateTopicResponse {
+        var request = WireCreateTopicRequest()
+        request.validateOnly = validateOnly
+        request.assignments = topic.assignments.map { replicas in
+            var assignment = WireReplicaAssignment()
+            assignment.replicas = replicas.map(\.rawValue)
+            return assignment
+        }
+        request.name = topic.name
+        request.partitions = Int32(clamping: topic.partitions)
+        request.replicationFactor = Int32(clamping: topic.replicationFactor)
+        request.configs = topic.configs
+        return try await forwarder.call(
+            MethodPath.createTopic, request, for: topic.owner, timeout: Self.patience)
+    }
+
+    package func allocateProducerIDs(
+        broker: NodeID, epoch: BrokerEpoch
+    ) async throws -> Range<Int64> {
+        var request = WireAllocateProducerIdsRequest()
+        request.brokerID = broker.rawValue
+        request.brokerEpoch = epoch.rawValue
+        let answer: WireAllocateProducerIdsResponse = try await forwarder.call(
+            MethodPath.allocateProducerIDs, request, timeout: Self.patience)
+        let first = max(0, answer.firstProducerID)
+        let (end, overflows) = first.addingReportingOverflow(Int64(max(0, answer.count)))
+        return first..<(overflows ? first : end)
+    }
+}

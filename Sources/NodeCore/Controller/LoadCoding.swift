@@ -1,0 +1,110 @@
+import AdminProtos
+package import Controller
+package import Essentials
+import FoundationEssentials
+import Metadata
+package import PeerProtos
+
+// The load of brokers and partitions, in its wire form and back.
+
+extension LoadReport {
+    package init(_ wire: WireReportLoadRequest) throws(Failure) {
+        var partitions: [Partition] = []
+        partitions.reserveCapacity(wire.partitions.count)
+        for partition in wire.partitions {
+            let topic = try uniqueID(partition.topicID, "topic_id")
+            partitions.append(
+                Partition(
+                    id: TopicPartition(topic: topic, partition: partition.partition),
+                    load: PartitionLoad(
+                        size: partition.size, bytesIn: partition.bytesIn,
+                        bytesOut: partition.bytesOut, requests: partition.requests)))
+        }
+        self.init(
+            broker: NodeID(wire.brokerID), epoch: BrokerEpoch(wire.brokerEpoch),
+            isComplete: wire.isComplete,
+            disks: wire.disks.map { disk in
+                DiskRoom(
+                    directory: DirectoryID(bytes: disk.directoryID) ?? .zero,
+                    total: disk.totalBytes, free: disk.freeBytes)
+            }, partitions: partitions)
+    }
+}
+
+extension WireReportLoadRequest {
+    init(_ report: LoadReport) {
+        self.init()
+        brokerID = report.broker.rawValue
+        brokerEpoch = report.epoch.rawValue
+        isComplete = report.isComplete
+        disks = report.disks.map { room in
+            var disk = Disk()
+            disk.directoryID = Data(room.directory.bytes)
+            disk.totalBytes = room.total
+            disk.freeBytes = room.free
+            return disk
+        }
+        partitions = report.partitions.map { partition in
+            var wire = PartitionLoad()
+            wire.topicID = Data(partition.id.topic.bytes)
+            wire.partition = partition.id.partition
+            wire.size = partition.load.size
+            wire.bytesIn = partition.load.bytesIn
+            wire.bytesOut = partition.load.bytesOut
+            wire.requests = partition.load.requests
+            return wire
+        }
+    }
+}
+
+extension WireDescribeLoadResponse {
+    package init(_ load: LoadDescription) {
+        self.init()
+        brokers = load.brokers.map { broker in
+            var wire = WireBrokerLoad()
+            wire.id = broker.id.rawValue
+            wire.rack = broker.rack ?? ""
+            wire.leaders = Int32(clamping: broker.leaders)
+            wire.replicas = Int32(clamping: broker.replicas)
+            guard let heardAt = broker.heardAt else { return wire }
+            wire.heardMs = max(0, (load.time - heardAt).milliseconds)
+            wire.bytes = broker.load.size
+            wire.bytesIn = broker.load.bytesIn
+            wire.bytesOut = broker.load.bytesOut
+            wire.requests = broker.load.requests
+            wire.diskTotalBytes = broker.disks.reduce(0) { $0 + $1.total }
+            wire.diskFreeBytes = broker.disks.reduce(0) { $0 + $1.free }
+            return wire
+        }
+        partitions = load.partitions.map { partition in
+            var wire = WirePartitionLoad()
+            wire.topic = partition.topic
+            wire.partition = partition.partition
+            if let leader = partition.leader { wire.leader = leader.rawValue }
+            wire.bytes = partition.load.size
+            wire.bytesIn = partition.load.bytesIn
+            wire.bytesOut = partition.load.bytesOut
+            wire.requests = partition.load.requests
+            return wire
+        }
+        balancing = load.balancing
+    }
+}
+
+/// The load of a cluster as its active controller knows it.
+package struct LoadDescription: Sendable {
+    package var brokers: [BrokerLoad]
+    /// The busiest first.
+    package var partitions: [BusyPartition]
+    /// What is done about the balance, in a sentence.
+    package var balancing: String
+    /// When all this was so.
+    package var time: MonotonicTime
+
+    package init(brokers: [BrokerLoad], partitions: [BusyPartition], balancing: String, time: MonotonicTime) {
+        self.brokers = brokers
+        self.partitions = partitions
+        self.balancing = balancing
+        self.time = time
+    }
+}

@@ -1,0 +1,55 @@
+import NIOCore
+import NIOPosix
+
+extension EventLoop {
+    /// Runs `body` at once when already on this loop, otherwise as its next task.
+    ///
+    /// Calls from one loop to another keep their order.
+    package func runNow(_ body: @escaping @Sendable () -> Void) {
+        if inEventLoop {
+            body()
+        } else {
+            execute(body)
+        }
+    }
+
+    /// Runs the next step of a long task in a later turn of this loop, without starving the loop's sockets.
+    ///
+    /// An event loop polls its sockets only when no task is ready, so tasks that submit themselves again with `execute`
+    /// block all I/O until they end. A short delay for each is not enough, because one task's delay elapses while another
+    /// runs. Therefore all such tasks of a loop share a time slice, and pause together when it is used up.
+    package func executeYielding(_ step: @escaping @Sendable () -> Void) {
+        execute { TimeSlice.current.run(step, on: self) }
+    }
+}
+
+/// How long the yielding tasks of one event loop have run without a pause.
+///
+/// `@unchecked Sendable`: each thread has its own.
+private final class TimeSlice: @unchecked Sendable {
+    private static let length = TimeAmount.milliseconds(2)
+    private static let pause = TimeAmount.microseconds(100)
+    private static let ofThread = ThreadSpecificVariable<TimeSlice>()
+
+    private var used = TimeAmount.zero
+    private var resumeAt = NIODeadline.distantPast
+
+    static var current: TimeSlice {
+        if let slice = ofThread.currentValue { return slice }
+        let slice = TimeSlice()
+        ofThread.currentValue = slice
+        return slice
+    }
+
+    func run(_ step: @escaping @Sendable () -> Void, on loop: any EventLoop) {
+        let start = loop.now
+        // The pause starts only now, after the tasks that the last step has submitted.
+        if used >= Self.length { (used, resumeAt) = (.zero, start + Self.pause) }
+        guard start >= resumeAt else {
+            loop.scheduleTask(deadline: resumeAt) { self.run(step, on: loop) }
+            return
+        }
+        step()
+        used += loop.now - start
+    }
+}

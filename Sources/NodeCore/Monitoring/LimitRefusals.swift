@@ -1,0 +1,60 @@
+import Configuration
+import CoreMetrics
+package import Essentials
+package import Logging
+import Synchronization
+package import Telemetry
+
+/// Counts and logs the requests that a limit on state refuses, and reports recent ones to `millrace cluster health`.
+package final class LimitRefusals: Sendable {
+    private struct Refusal {
+        var time: MonotonicTime
+        var message: String
+    }
+
+    /// For each setting, one refusal is logged in this time.
+    private static let logInterval = Duration.seconds(10)
+    private static let findingLifetime = Duration.seconds(30)
+
+    private let counters: [String: Counter]
+    private let logger: Logger
+    // A lock, because requests are refused on all event loops.
+    private let logged = Mutex<[String: Refusal]>([:])
+
+    package init(registry: MetricsRegistry, logger: Logger) {
+        let all = Settings.all
+        let settings = [
+            all.groupStateMaxBytes, all.shareStateMaxBytes, all.transactionStateMaxBytes,
+            all.producerStateMaxBytes, all.maxBrokerPartitions,
+        ]
+        // Created now, so that Prometheus sees the first refusal as a change from 0.
+        counters = Dictionary(
+            uniqueKeysWithValues: settings.map { setting in
+                (
+                    setting.name,
+                    registry.counter(NodeMetrics.limitRefusals, [("setting", setting.name)])
+                )
+            })
+        self.logger = logger
+    }
+
+    package func add(_ failure: Failure, setting: String) {
+        counters[setting]?.increment()
+        let now = SystemClock.now
+        let isLogged = logged.withLock { logged in
+            if let last = logged[setting], now < last.time + Self.logInterval { return false }
+            logged[setting] = Refusal(time: now, message: failure.message)
+            return true
+        }
+        guard isLogged else { return }
+        logger.warning(
+            "a request was refused because a limit is reached",
+            metadata: ["setting": "\(setting)", "reason": "\(failure.message)"])
+    }
+
+    package var problems: [String] {
+        let now = SystemClock.now
+        return logged.withLock { $0 }.values.filter { now < $0.time + Self.findingLifetime }
+            .map { "a request was just refused: \($0.message)" }.sorted()
+    }
+}

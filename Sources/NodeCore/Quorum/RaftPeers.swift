@@ -1,0 +1,146 @@
+package import Configuration
+package import Essentials
+import FoundationEssentials
+package import Logging
+package import NIOCore
+import PeerProtos
+package import Quorum
+package import RPC
+import Raft
+import SwiftProtobuf
+
+/// Asks the other replicas of the metadata log over gRPC, one connection for each.
+///
+/// `@unchecked Sendable`: all state is touched on `eventLoop` only.
+package final class RaftPeers: QuorumPeers, @unchecked Sendable {
+    private let clusterID: String
+    private let eventLoop: any EventLoop
+    private let credentials: CallCredentials
+    private let logger: Logger
+    private var clients: [NodeID: RPCClient] = [:]
+    package var onDisconnect: ((NodeID) -> Void)?
+
+    /// - Parameter eventLoop: the node's, on which all of this is used.
+    package init(
+        clusterID: String, eventLoop: any EventLoop,
+        credentials: CallCredentials = CallCredentials(), logger: Logger
+    ) {
+        self.clusterID = clusterID
+        self.eventLoop = eventLoop
+        self.credentials = credentials
+        self.logger = logger
+    }
+
+    package func close() {
+        for client in clients.values { client.close() }
+        clients = [:]
+    }
+
+    package func ask(
+        _ peer: NodeID, at address: Endpoint, _ request: PeerRequest, timeout: Duration,
+        completion: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
+    ) {
+        let client = client(of: peer, at: address)
+        // The state machine spaces its attempts, and knows better which of them are urgent.
+        client.resetBackoff()
+        let call = Call(client: client, timeout: timeout, completion: completion)
+        switch request.content {
+        case .raft(.vote(let vote)):
+            call.send(RaftPath.vote, vote.wire(clusterID)) { (answer: WireVoteResponse) in
+                PeerResponse(
+                    .raft(.vote(VoteResponse(answer))),
+                    leaderEndpoint: answer.namedLeader)
+            }
+        case .raft(.beginQuorumEpoch(let begin)):
+            var wire = begin.wire(clusterID)
+            if let endpoint = request.leaderEndpoint { wire.leaderEndpoint = endpoint.wire }
+            call.send(RaftPath.begin, wire) { (answer: WireBeginQuorumEpochResponse) in
+                PeerResponse(
+                    .raft(.beginQuorumEpoch(EpochResponse(answer.epoch, answer.leaderID))),
+                    leaderEndpoint: answer.namedLeader)
+            }
+        case .raft(.endQuorumEpoch(let end)):
+            call.send(RaftPath.end, end.wire(clusterID)) { (answer: WireEndQuorumEpochResponse) in
+                PeerResponse(
+                    .raft(.endQuorumEpoch(EpochResponse(answer.epoch, answer.leaderID))),
+                    leaderEndpoint: answer.namedLeader)
+            }
+        case .raft(.fetch(let fetch)):
+            var wire = fetch.wire(clusterID, maxBytes: request.maxBytes)
+            if let levels = request.metadataLevels {
+                wire.minMetadataLevel = levels.lowerBound
+                wire.maxMetadataLevel = levels.upperBound
+            }
+            call.send(RaftPath.fetch, wire) { (answer: WireFetchLogResponse) in
+                PeerResponse(
+                    .raft(.fetch(FetchResponse(answer))),
+                    bytes: ByteBuffer(bytes: answer.recordBatches),
+                    leaderEndpoint: answer.namedLeader)
+            }
+        case .raft(.fetchSnapshot(let fetch)):
+            let wire = fetch.wire(clusterID, maxBytes: Int32(clamping: request.maxBytes))
+            call.send(RaftPath.fetchSnapshot, wire) { (answer: WireFetchSnapshotResponse) in
+                PeerResponse(
+                    .raft(.fetchSnapshot(FetchSnapshotResponse(answer))),
+                    bytes: ByteBuffer(bytes: answer.data),
+                    leaderEndpoint: answer.namedLeader)
+            }
+        case .updateVoter(let voter, let epoch):
+            var wire = WireUpdateVoterRequest()
+            wire.clusterID = clusterID
+            wire.currentLeaderEpoch = epoch.rawValue
+            wire.voterID = voter.id.rawValue
+            wire.voterDirectoryID = voter.key.wireDirectory
+            wire.endpoint = Endpoint(host: voter.host, port: voter.port).wire
+            call.send(RaftPath.updateVoter, wire) { (answer: WireUpdateVoterResponse) in
+                PeerResponse(.updateVoter(EpochResponse(answer.leaderEpoch, answer.leaderID)))
+            }
+        }
+    }
+
+    /// The connection to a replica, at the address that it has now.
+    private func client(of peer: NodeID, at address: Endpoint) -> RPCClient {
+        if let known = clients[peer] {
+            if known.host == address.host, known.port == address.port { return known }
+            known.onDisconnect = nil
+            known.close()
+        }
+        let client = RPCClient(
+            host: address.host, port: address.port, eventLoop: eventLoop, credentials: credentials,
+            logger: logger)
+        client.onDisconnect = { [weak self] in self?.onDisconnect?(peer) }
+        clients[peer] = client
+        return client
+    }
+
+    /// One request under way.
+    private struct Call {
+        let client: RPCClient
+        let timeout: Duration
+        let completion: @Sendable (Result<PeerResponse, Failure>) -> Void
+
+        func send<Answer: Message>(
+            _ path: String, _ request: some Message,
+            read: @escaping @Sendable (Answer) -> PeerResponse
+        ) {
+            let body: ByteBuffer
+            do throws(Failure) {
+                body = try PayloadEncoding.protobuf.encode(request)
+            } catch {
+                return completion(.failure(error))
+            }
+            client.unary(path, [body], timeout: timeout) { [completion] result in
+                completion(
+                    result.flatMap { bytes in
+                        do throws(Failure) {
+                            let answer = try PayloadEncoding.protobuf.decode(
+                                Answer.self, from: bytes)
+                            return .success(read(answer))
+                        } catch {
+                            return .failure(error)
+                        }
+                    })
+            }
+        }
+    }
+}

@@ -1,0 +1,333 @@
+package import Access
+package import Configuration
+package import Essentials
+package import Identity
+import RPC
+import Synchronization
+
+/// Finds out who a caller is, by a certificate, a password, a token or the cluster's secret; usable on any thread.
+package final class Authenticator: Sendable {
+    /// What has become of a password that is not the one that has fitted last.
+    private enum Guess: Equatable {
+        /// It is counted as a guess, and this connection waits for its check.
+        case counted(ObjectIdentifier)
+        case wrong
+    }
+
+    private struct State {
+        var budget = SignInBudget()
+        /// By user: what recognizes the password that has fitted last, so that it is stretched only once.
+        var fingerprints: [Principal: [UInt8]] = [:]
+        /// By fingerprint, so that a client that repeats one wrong password uses up no budget.
+        var guesses: [[UInt8]: Guess] = [:]
+        var verifiedTokens = VerifiedTokens()
+    }
+
+    private static let maxGuesses = 10_000
+
+    /// `nil` if no tokens are taken.
+    package let tokens: (rules: TokenRules, keys: SigningKeySource)?
+    /// Whether nodes are told from clients, by the cluster secret or their certificates.
+    package let knowsNodes: Bool
+    private let authorizer: Authorizer
+    private let protocols: [String: SecurityProtocol]
+    private let mapping: PrincipalMapping
+    private let nodePrincipals: Set<Principal>
+    private let secretHashes: [[UInt8]]
+    /// Stands in for `AccessImage.saltKey` until the metadata have one.
+    private let saltKey: [UInt8]
+    private let requiresNodeProof: Bool
+    // A lock, because clients sign in on all event loops.
+    private let state = Mutex(State())
+
+    package var audit: AuditLog { authorizer.audit }
+
+    init(_ configuration: NodeConfiguration, authorizer: Authorizer) throws {
+        self.authorizer = authorizer
+        protocols = configuration.securityProtocols
+        mapping = try PrincipalMapping(configuration.principalMappingRules ?? "DEFAULT")
+        nodePrincipals = configuration.nodePrincipals
+        let secrets = try configuration.clusterSecretFile.map(ClusterSecrets.read) ?? []
+        secretHashes = secrets.map { Digest.sha256.hash(Array($0.utf8)) }
+        saltKey = secrets.first.map(ScramCredential.saltKey(fromSecret:)) ?? .random(count: 32)
+        knowsNodes = configuration.knowsNodes
+        requiresNodeProof = configuration.knowsNodes && configuration.requiresNodeProof
+        tokens = try configuration.tokenKeys.map { address in
+            (
+                TokenRules(
+                    issuer: configuration.tokenIssuer, audiences: configuration.tokenAudiences,
+                    userClaim: configuration.tokenUserClaim ?? "sub"),
+                try SigningKeySource(address, authorities: configuration.tokenKeysAuthorities)
+            )
+        }
+    }
+
+    /// How the listener that the caller has come to is protected.
+    package func securityProtocol(of caller: Caller) -> SecurityProtocol {
+        protocols[caller.listener] ?? .plaintext
+    }
+
+    /// Whether the caller is served nothing before it gives a password or a token.
+    package func mustSignIn(_ caller: Caller) -> Bool {
+        (caller.proof == .unproved || caller.proof == .certificate)
+            && securityProtocol(of: caller).requiresSignIn
+    }
+
+    // MARK: Proofs
+
+    /// - Parameter subject: of a certificate that TLS has verified.
+    package func identify(_ caller: Caller, subject: String) -> Caller {
+        guard let user = mapping.user(of: subject) else {
+            audit.authenticationFailed(
+                caller, by: "certificate",
+                "ssl.principal.mapping.rules make no user of the subject '\(subject.shortened)'",
+                event: "stays anonymous")
+            return caller
+        }
+        return caller.known(as: user, by: nodePrincipals.contains(user) ? .node : .certificate)
+    }
+
+    /// Checks a password.
+    ///
+    /// - Throws: like all proofs by password or token, a failure with `retryDelayMilliseconds` while the attempt is queued.
+    package func identify(_ caller: Caller, user: String, password: String) throws(Failure) -> Caller {
+        guard user.isCheapToCompare else {
+            throw audited(Self.wrongPassword(user), of: caller, by: "password", as: user)
+        }
+        let (image, principal) = (try users(), Principal(name: user))
+        let usual =
+            image.credentialShapes.keys.map(\.mechanism).min { $0.rawValue < $1.rawValue }
+            ?? .sha256
+        // Computed for known users too, so that the response takes the same time.
+        let madeUp = ScramCredential.madeUp(for: user, usual, in: image, saltKey: saltKey)
+        let known = image.credentials[user]?.min { $0.key.rawValue < $1.key.rawValue }
+        let (mechanism, credential) = known ?? (usual, madeUp)
+        let fingerprint = credential.fingerprint(of: password, mechanism)
+        return try audited(caller, by: "password", as: user) { () throws(Failure) in
+            if try needsCheck(fingerprint, of: user, from: caller) {
+                try withinBudget(of: caller) { () throws(Failure) in
+                    let fits = credential.fits(password, mechanism)
+                    state.withLock { state in
+                        state.guesses[fingerprint] = fits ? nil : .wrong
+                        if fits { state.fingerprints[principal] = fingerprint }
+                    }
+                    guard fits else { throw Self.wrongPassword(user) }
+                }
+            }
+            return caller.known(as: principal, by: .password(key: credential.storedKey))
+        }
+    }
+
+    /// Counts a password as a guess, unless it has fitted last, in which case it needs no check.
+    private func needsCheck(
+        _ fingerprint: [UInt8], of user: String, from caller: Caller
+    ) throws(Failure) -> Bool {
+        let (payer, now) = (Principal(name: user.shortened), SystemClock.now)
+        return try state.withLock { state throws(Failure) in
+            if state.guesses[fingerprint] == .wrong { throw Self.wrongPassword(user) }
+            let isCounted = state.guesses[fingerprint] == .counted(caller.connection)
+            // X10: the right password waits for its turn too, or the wait would tell which guesses are wrong.
+            if !isCounted { try state.budget.admitGuess(at: payer, by: caller, now: now) }
+            if state.fingerprints[Principal(name: user)]?.equalsSecret(fingerprint) == true {
+                return false
+            }
+            if !isCounted {
+                state.budget.guessed(user: payer, host: caller.host, now: now)
+                if state.guesses.count >= Self.maxGuesses { state.guesses = [:] }
+                state.guesses[fingerprint] = .counted(caller.connection)
+            }
+            return true
+        }
+    }
+
+    package func challenge(
+        _ caller: Caller, _ mechanism: ScramMechanism, first: String
+    ) throws(Failure) -> ScramChallenge {
+        try audited(caller, by: "password") { () throws(Failure) in
+            try ScramChallenge(mechanism, first: first, in: try users(), saltKey: saltKey)
+        }
+    }
+
+    /// Ends SCRAM; the text is the server's last message.
+    package func identify(
+        _ caller: Caller, challenge: ScramChallenge, last: String
+    ) throws(Failure) -> (Caller, String) {
+        let (payer, now) = (Principal(name: challenge.user.shortened), SystemClock.now)
+        return try audited(caller, by: "password", as: challenge.user) { () throws(Failure) in
+            try state.withLock { state throws(Failure) in
+                try state.budget.admitGuess(at: payer, by: caller, now: now)
+            }
+            guard let answer = challenge.answer(to: last) else {
+                state.withLock { $0.budget.guessed(user: payer, host: caller.host, now: now) }
+                throw Self.wrongPassword(challenge.user)
+            }
+            let proof = Caller.Proof.password(key: challenge.credential.storedKey)
+            let known = caller.known(as: Principal(name: challenge.user), by: proof)
+            // The password may have changed since the challenge.
+            guard isCurrent(known) else { throw Self.wrongPassword(challenge.user) }
+            return (known, answer)
+        }
+    }
+
+    package func identify(_ caller: Caller, token: String) throws(Failure) -> Caller {
+        guard let tokens else {
+            throw audited(
+                Failure(.unsupportedSaslMechanism, "this node takes no tokens; use a password"),
+                of: caller, by: "token")
+        }
+        let keys = try tokens.keys.current()
+        let (start, now) = (SystemClock.now, SystemClock.unixMilliseconds)
+        let finding = state.withLock { $0.verifiedTokens.find(token, keys: keys, now: now) }
+        if case .good(let user, let end) = finding {
+            return caller.known(as: user, by: .token(end: end))
+        }
+        do throws(Failure) {
+            let (user, end) = try withinBudget(of: caller) { () throws(Failure) in
+                try tokens.rules.check(token, keys: keys, now: now)
+            }
+            state.withLock { $0.verifiedTokens.add(token, user: user, end: end, keys: keys) }
+            if finding == .signedOtherwise {
+                // A client can make any number of these from one token, so they cost it what failures do.
+                let (host, done) = (caller.host, SystemClock.now)
+                state.withLock { $0.budget.failed(after: done - start, host: host, now: done) }
+            }
+            return caller.known(as: user, by: .token(end: end))
+        } catch {
+            // The issuer may have a new key.
+            tokens.keys.refreshSoon()
+            throw audited(error, of: caller, by: "token")
+        }
+    }
+
+    private func identify(_ caller: Caller, secret: String) throws(Failure) -> Caller {
+        // While a secret is introduced, some nodes send it to others that have none yet.
+        if secretHashes.isEmpty { return caller }
+        let hash = Digest.sha256.hash(Array(secret.utf8))
+        guard secretHashes.contains(where: { $0.equalsSecret(hash) }) else {
+            throw audited(
+                Failure(
+                    .saslAuthenticationFailed,
+                    "this secret is not in the node's cluster.secret.file"),
+                of: caller, by: "node")
+        }
+        return caller.known(as: .node, by: .node)
+    }
+
+    private func users() throws(Failure) -> AccessImage {
+        guard let image = authorizer.image else { throw Authorizer.notReady }
+        return image
+    }
+
+    // MARK: Failures, and what they may cost
+
+    private static func wrongPassword(_ user: String) -> Failure {
+        Failure(
+            .saslAuthenticationFailed, "there is no user '\(user.shortened)' with that password")
+    }
+
+    /// Reports a failure to the audit log, unless the attempt is only queued or this node is not ready for it.
+    package func audited(
+        _ failure: Failure, of caller: Caller, by proof: String, as user: String? = nil
+    ) -> Failure {
+        if failure.retryDelayMilliseconds == nil, failure.status != .unavailable {
+            audit.authenticationFailed(caller, by: proof, as: user, failure.message)
+        }
+        return failure
+    }
+
+    private func audited<Value>(
+        _ caller: Caller, by proof: String, as user: String? = nil,
+        _ check: () throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        do {
+            return try check()
+        } catch {
+            throw audited(error, of: caller, by: proof, as: user)
+        }
+    }
+
+    /// Runs a costly check, unless such checks have lately taken too much time from the event loops.
+    private func withinBudget<Value>(
+        of caller: Caller, _ check: () throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        let (host, start) = (caller.host, SystemClock.now)
+        try state.withLock { state throws(Failure) in
+            try state.budget.admitCheck(of: caller, now: start)
+        }
+        do {
+            return try check()
+        } catch {
+            let now = SystemClock.now
+            state.withLock { $0.budget.failed(after: now - start, host: host, now: now) }
+            throw error
+        }
+    }
+}
+
+extension Authenticator: CallerCheck {
+    func identify(_ caller: Caller, authorization: String) throws(Failure) -> Caller {
+        let words = authorization.split(separator: " ", maxSplits: 1).map(String.init)
+        let (scheme, value) = (words.first?.lowercased(), words.last ?? "")
+        if scheme == "node" { return try identify(caller, secret: value) }
+        guard securityProtocol(of: caller).usesTLS else {
+            // Where names do not matter, the header may be meant for a proxy in front of this node.
+            if authorizer.mode == .off, !mustSignIn(caller) { return caller }
+            let failure = Failure(
+                .unsupportedSaslMechanism,
+                "passwords and tokens are taken over TLS only; use such a listener")
+            throw audited(failure, of: caller, by: "none")
+        }
+        if scheme == "bearer" { return try identify(caller, token: value) }
+        guard scheme == "basic", let pair = [UInt8](base64: value),
+            let colon = pair.firstIndex(of: UInt8(ascii: ":"))
+        else {
+            let failure = Failure(
+                .unsupportedSaslMechanism,
+                "the authorization header is neither Basic with user:password in base64, nor Bearer"
+            )
+            throw audited(failure, of: caller, by: "none")
+        }
+        return try identify(
+            caller, user: String(decoding: pair[..<colon], as: UTF8.self),
+            password: String(decoding: pair[(colon + 1)...], as: UTF8.self))
+    }
+
+    package func isCurrent(_ caller: Caller) -> Bool {
+        switch caller.proof {
+        case .unproved, .certificate, .node: true
+        case .token(let end): SystemClock.unixMilliseconds < end
+        case .password(let key):
+            authorizer.image?.credentials[caller.principal.name]?.values
+                .contains { $0.storedKey == key } ?? false
+        }
+    }
+
+    func admit(_ caller: Caller, to path: String) throws(Failure) {
+        guard !caller.isNode else { return }
+        switch MethodAccess.of(path) {
+        case .anybody: return
+        case .nodes:
+            guard requiresNodeProof else { return }
+            let failure = Failure(
+                .clusterAuthorizationFailed,
+                "\(path) is for the nodes of this cluster, which are known by cluster.secret.file or "
+                    + "cluster.node.principals; \(caller.principal) is none")
+            authorizer.audit.refused(
+                caller, "denied", failure.message, operation: path, resource: .cluster)
+            throw failure
+        case .clients:
+            if mustSignIn(caller) {
+                audit.credentialsMissing(caller, for: path)
+                throw Failure(
+                    .saslAuthenticationFailed,
+                    "this listener serves only known users: give a password (HTTP Basic; --login) or a "
+                        + "bearer token")
+            }
+            if authorizer.mode == .enforce,
+                !authorizer.policy.superUsers.contains(caller.principal.name)
+            {
+                _ = try users()
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+package import Access
+package import Essentials
+import Synchronization
+
+/// What clients do at this broker through any door, and how long they have to wait for their quotas.
+package final class ClientUsage: Sendable {
+    private let authorizer: Authorizer
+    // A lock, because a client's connections live on any event loop.
+    private let ledger = Mutex(UsageLedger())
+
+    /// - Parameter authorizer: has the quotas.
+    init(_ authorizer: Authorizer) { self.authorizer = authorizer }
+
+    /// How long the caller's next request of that kind has to wait; `nil` if it need not.
+    package func throttle(_ kind: QuotaKind, of caller: Caller) -> Throttle? {
+        withLedger { ledger, image, now in
+            ledger.throttle(kind, of: caller.name, in: image, now: now)
+        }
+    }
+
+    /// Counts a request, and its size if it brings records.
+    package func count(_ kind: QuotaKind, requestBytes: Int, of caller: Caller) {
+        withLedger { ledger, image, now in
+            ledger.charge(1, .requests, to: caller.name, in: image, now: now)
+            if kind == .produce {
+                ledger.charge(requestBytes, kind, to: caller.name, in: image, now: now)
+            }
+        }
+    }
+
+    /// Counts records that are sent, and tells how long the next ones have to wait.
+    package func count(fetchedBytes: Int, of caller: Caller) -> Throttle? {
+        withLedger { ledger, image, now in
+            ledger.charge(fetchedBytes, .fetch, to: caller.name, in: image, now: now)
+            return ledger.throttle(.fetch, of: caller.name, in: image, now: now)
+        }
+    }
+
+    /// Everybody who was heard lately.
+    var clients: [(name: ClientName, totals: UsageLedger.Totals, throttle: Throttle?)] {
+        let (ledger, image, now) = withLedger { ($0, $1, $2) }
+        return ledger.totals.map { name, totals in
+            (
+                name, totals,
+                ledger.throttle(.produce, of: name, in: image, now: now)
+                    ?? ledger.throttle(.fetch, of: name, in: image, now: now)
+            )
+        }
+    }
+
+    private func withLedger<Value: Sendable>(
+        _ body: (inout UsageLedger, AccessImage, MonotonicTime) -> Value
+    ) -> Value {
+        let (image, now) = (authorizer.image ?? AccessImage(), SystemClock.now)
+        return ledger.withLock { body(&$0, image, now) }
+    }
+}
+
+extension Caller {
+    fileprivate var name: ClientName { ClientName(user: principal.name, id: clientID ?? "") }
+}

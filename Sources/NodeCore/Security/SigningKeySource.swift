@@ -1,0 +1,152 @@
+import Configuration
+import Essentials
+import FoundationEssentials
+import Identity
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import Port
+import Synchronization
+
+/// Keeps the keys of the issuer of tokens up to date, from a file or from the issuer's address.
+///
+/// The last good keys stay in use while no others can be had.
+package final class SigningKeySource: Sendable {
+    private enum Place {
+        case file(String)
+        case web(Endpoint, target: String, TLSContext?)
+    }
+
+    private struct State {
+        var keys: SigningKeys?
+        var lastTry: MonotonicTime?
+        var isUrgent = false
+    }
+
+    private static let usualInterval = Duration.seconds(300)
+    private static let shortestInterval = Duration.seconds(5)
+
+    private let place: Place
+    // A lock, because tokens are checked on all event loops.
+    private let state = Mutex(State())
+
+    /// - Parameter authorities: who has signed the issuer's certificate; `nil` for those that the system trusts.
+    init(_ address: String, authorities: String?) throws {
+        let url = URL(string: address)
+        if address.hasPrefix("/") || url?.scheme == "file" {
+            let path = url?.path(percentEncoded: false) ?? address
+            place = .file(path)
+            let keys = try SigningKeys(json: Array(try readFile(path).utf8))
+            state.withLock { $0.keys = keys }
+            return
+        }
+        // Keys from another machine need TLS: an attacker who replaced them could sign in as any user.
+        guard let url, let host = url.host(),
+            url.scheme == "https"
+                || url.scheme == "http" && ["localhost", "127.0.0.1", "::1"].contains(host)
+        else {
+            throw Failure(
+                .invalidConfig,
+                "sasl.oauthbearer.jwks.endpoint.url has to be a whole path, an https address, or an http "
+                    + "address on this machine")
+        }
+        let tls =
+            url.scheme == "https"
+            ? try TLSContext(.client(protocol: "http/1.1"), authorities: authorities) : nil
+        place = .web(
+            Endpoint(host: host, port: url.port ?? (tls == nil ? 80 : 443)),
+            target: (url.path().isEmpty ? "/" : url.path()) + (url.query().map { "?" + $0 } ?? ""),
+            tls)
+    }
+
+    func current() throws(Failure) -> SigningKeys {
+        guard let keys = state.withLock({ $0.keys }) else {
+            throw Failure(
+                status: .unavailable, code: .brokerNotAvailable,
+                "this node has not got the keys of the tokens' issuer yet; its log says why",
+                isUnprocessed: true)
+        }
+        return keys
+    }
+
+    func refreshSoon() { state.withLock { $0.isUrgent = true } }
+
+    /// Gets the keys again if it is time for that.
+    package func refresh() async throws {
+        let json: [UInt8]
+        switch place {
+        case .file(let path): json = Array(try readFile(path).utf8)
+        case .web(let server, let target, let tls):
+            guard takeTurn() else { return }
+            json = try await Download.get(target, from: server, tls: tls)
+        }
+        let keys = try SigningKeys(json: json)
+        state.withLock { ($0.keys, $0.isUrgent) = (keys, false) }
+    }
+
+    private func takeTurn() -> Bool {
+        state.withLock { state in
+            let interval =
+                state.isUrgent || state.keys == nil ? Self.shortestInterval : Self.usualInterval
+            if let last = state.lastTry, SystemClock.now - last < interval { return false }
+            state.lastTry = SystemClock.now
+            return true
+        }
+    }
+}
+
+/// One GET request of HTTP/1.1 for a small document.
+private final class Download: ChannelInboundHandler {
+    typealias InboundIn = NIOHTTPClientResponseFull
+
+    private static let patience = TimeAmount.seconds(5)
+    private let body: EventLoopPromise<[UInt8]>
+
+    private init(_ body: EventLoopPromise<[UInt8]>) { self.body = body }
+
+    static func get(_ target: String, from server: Endpoint, tls: TLSContext?) async throws
+        -> [UInt8]
+    {
+        let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .connectTimeout(patience).connect(host: server.host, port: server.port).get()
+        defer { channel.close(promise: nil) }
+        let body = channel.eventLoop.makePromise(of: [UInt8].self)
+        channel.eventLoop.scheduleTask(in: patience) {
+            body.fail(
+                Failure(.requestTimedOut, "\(server) has sent no whole answer of 1 MiB at most"))
+        }
+        try await channel.eventLoop.submit {
+            let pipeline = channel.pipeline.syncOperations
+            func send() {
+                let host = [80, 443].contains(server.port) ? server.host : "\(server)"
+                let head = HTTPRequestHead(
+                    version: .http1_1, method: .GET, uri: target,
+                    headers: ["host": host, "user-agent": "millrace", "connection": "close"])
+                pipeline.write(NIOAny(HTTPClientRequestPart.head(head)), promise: nil)
+                pipeline.writeAndFlush(NIOAny(HTTPClientRequestPart.end(nil)), promise: nil)
+            }
+            // The URL may hold a secret, so only a verified server gets it.
+            try tls?.secure(channel, host: server.host) { handshake in
+                switch handshake {
+                case .success: send()
+                case .failure(let failure): body.fail(failure)
+                }
+            }
+            try pipeline.addHTTPClientHandlers()
+            try pipeline.addHandlers(
+                NIOHTTPClientResponseAggregator(maxContentLength: 1 << 20), Download(body))
+            if tls == nil { send() }
+        }.get()
+        return try await body.futureResult.get()
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let answer = unwrapInboundIn(data)
+        guard answer.head.status == .ok else {
+            return body.fail(Failure(.networkException, "the answer is \(answer.head.status)"))
+        }
+        body.succeed(Array((answer.body ?? ByteBuffer()).readableBytesView))
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { body.fail(error) }
+}

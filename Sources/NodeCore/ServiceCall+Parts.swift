@@ -1,0 +1,109 @@
+package import Essentials
+import NIOCore
+
+extension ServiceCall {
+    /// The default number of parts that `performParts` starts at once.
+    package static var partsPerBatch: Int { 1_024 }
+
+    /// Answers with the results of `count` parts, in their order; on the caller's event loop.
+    ///
+    /// The client chooses `count`, so the parts run in batches (X4). A batch starts when the previous one has ended, in a
+    /// later turn of the event loop. Thus neither this loop nor those that serve the parts neglect their sockets.
+    ///
+    /// - Parameter begin: starts the part with the given index. The parts are cancelled with this call.
+    package func performParts<Part>(
+        count: Int, batchSize: Int = ServiceCall.partsPerBatch,
+        _ begin: @escaping (Int, ServiceCall<Part>) -> Void
+    ) where Answer == [Result<Part, Failure>] {
+        guard count > batchSize else { return beginParts(0..<count, begin) }
+        Batches(count: count, batchSize: batchSize, for: self, begin: begin).beginNext()
+    }
+
+    fileprivate func beginParts<Part>(
+        _ indices: Range<Int>, _ begin: (Int, ServiceCall<Part>) -> Void
+    ) where Answer == [Result<Part, Failure>] {
+        let gathering = Gathering<Part>(count: indices.count, for: self)
+        let parts = (0..<indices.count).map { place in
+            ServiceCall<Part>(
+                from: caller, on: eventLoop, deadline: deadline, mayBePassedOn: mayBePassedOn,
+                trace: trace
+            ) { gathering.take($0, at: place) }
+        }
+        whenCancelled { for part in parts { part.cancel() } }
+        for (index, part) in zip(indices, parts) { begin(index, part) }
+    }
+}
+
+/// The progress of a call that has more parts than one batch.
+///
+/// `@unchecked Sendable`: used only on the caller's event loop.
+private final class Batches<Part: Sendable>: @unchecked Sendable {
+    /// No batch starts later than this.
+    ///
+    /// Each may wait for a timeout of its own, and clients give up after about as long.
+    private static var timeout: TimeAmount { .seconds(30) }
+
+    private let count: Int
+    private let batchSize: Int
+    private let call: ServiceCall<[Result<Part, Failure>]>
+    private let begin: (Int, ServiceCall<Part>) -> Void
+    private let deadline: NIODeadline
+    private var results: [Result<Part, Failure>] = []
+    private var messages = ErrorMessageBudget()
+
+    init(
+        count: Int, batchSize: Int, for call: ServiceCall<[Result<Part, Failure>]>,
+        begin: @escaping (Int, ServiceCall<Part>) -> Void
+    ) {
+        self.count = count
+        self.batchSize = batchSize
+        self.call = call
+        self.begin = begin
+        deadline = call.eventLoop.now + Self.timeout
+        results.reserveCapacity(count)
+    }
+
+    func beginNext() {
+        guard !call.isOver else { return }
+        guard results.count < count, call.eventLoop.now < deadline else {
+            let failure = Failure(
+                .requestTimedOut, "the request took too long; split it into smaller requests")
+            results += repeatElement(.failure(failure), count: count - results.count)
+            return call.succeed(results)
+        }
+        let batch: ServiceCall<[Result<Part, Failure>]> = call.step { self.take($0) }
+        batch.beginParts(results.count..<min(count, results.count + batchSize), begin)
+    }
+
+    private func take(_ batch: [Result<Part, Failure>]) {
+        for result in batch {
+            results.append(
+                result.mapError { failure in
+                    var failure = failure
+                    failure.message = messages.limit(failure.message)
+                    return failure
+                })
+        }
+        call.eventLoop.executeYielding { self.beginNext() }
+    }
+}
+
+/// The answers to the parts of one call, until all are there; on the caller's event loop only.
+package final class Gathering<Answer: Sendable> {
+    private let call: ServiceCall<[Result<Answer, Failure>]>
+    private var answers: [Result<Answer, Failure>?]
+    private var missing: Int
+
+    package init(count: Int, for call: ServiceCall<[Result<Answer, Failure>]>) {
+        self.call = call
+        answers = Array(repeating: nil, count: count)
+        missing = count
+        if count == 0 { call.succeed([]) }
+    }
+
+    package func take(_ answer: Result<Answer, Failure>, at index: Int) {
+        answers[index] = answer
+        missing -= 1
+        if missing == 0 { call.succeed(answers.compactMap(\.self)) }
+    }
+}

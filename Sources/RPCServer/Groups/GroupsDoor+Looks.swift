@@ -1,0 +1,240 @@
+import Access
+import BrokerServices
+import DataProtos
+import Essentials
+import Groups
+import HashTreeCollections
+import Metadata
+import NIOCore
+import NodeCore
+import RPC
+
+/// What people want to know of groups, and the end of groups that nobody needs.
+extension GroupsDoor {
+    func deleteGroup(
+        _ request: WireDeleteGroupRequest, _ partition: GroupPartition, _ call: ServerCall
+    ) {
+        partition.perform(
+            call.answering(mayBePassedOn: false) { _ in WireDeleteGroupResponse() }
+        ) { .deleteGroup(request.group, $0) }
+    }
+
+    // MARK: All groups
+
+    /// Asks every broker that coordinates some partition of `__consumer_offsets`.
+    func list(_ request: WireListGroupsRequest, _ call: ServerCall) {
+        let leaders = groups.leaders
+        let numbers = Dictionary(grouping: leaders.indices) { leaders[$0] }
+        let isAskedAlone = request.localOnly || call.header(BrokerPeers.passedOnHeader) != nil
+        let brokers = isAskedAlone ? [groups.local] : numbers.keys.compactMap(\.self).sorted()
+        let gathering = Gathering<WireListGroupsResponse>(
+            count: brokers.count,
+            for: call.forService { result in
+                call.end(with: result) { answers in
+                    var response = WireListGroupsResponse()
+                    for (broker, answer) in zip(brokers, answers) {
+                        if case .success(let found) = answer {
+                            response.groups += found.groups
+                            response.missingPartitions += found.missingPartitions
+                        } else {
+                            response.missingPartitions +=
+                                (numbers[broker] ?? []).map { Int32($0) }
+                        }
+                    }
+                    if !isAskedAlone {
+                        response.missingPartitions += (numbers[nil] ?? []).map { Int32($0) }
+                    }
+                    response.groups.removeAll { !groups.isListed($0.group, for: call.caller) }
+                    response.groups.sort { $0.group < $1.group }
+                    response.missingPartitions.sort()
+                    call.respond(response)
+                }
+            })
+        for (index, broker) in brokers.enumerated() {
+            let part = part(of: call) { gathering.take($0, at: index) }
+            if broker == groups.local {
+                listLocal(call, part)
+            } else if let registration = groups.metadata.current.brokers[broker] {
+                var request = WireListGroupsRequest()
+                request.localOnly = true
+                peers.send(
+                    request, to: registration, MethodPath.groups + "ListGroups",
+                    timeout: .seconds(10),
+                    for: part
+                ) { (response: WireListGroupsResponse) in response }
+            } else {
+                part.fail(Failure(.brokerNotAvailable, "broker \(broker) is not registered"))
+            }
+        }
+    }
+
+    private func listLocal(_ call: ServerCall, _ whole: ServiceCall<WireListGroupsResponse>) {
+        let local = groups.local
+        groups.listLocal(
+            part(of: call) { (result: Result<[GroupService.LocalGroups], Failure>) in
+                whole.complete(
+                    result.map { partitions in
+                        var response = WireListGroupsResponse()
+                        for partition in partitions {
+                            if case .success(let summaries) = partition.summaries {
+                                response.groups += summaries.map { WireGroupSummary($0, local) }
+                            } else {
+                                response.missingPartitions.append(partition.number)
+                            }
+                        }
+                        return response
+                    })
+            })
+    }
+
+    /// A call to a service that is one of several which `call` needs; it may go to another broker, even if
+    /// `call` has come from one.
+    ///
+    /// This broker asks in its own name, because the call has been authorized already.
+    func part<Answer>(
+        of call: ServerCall, completion: @escaping (Result<Answer, Failure>) -> Void
+    ) -> ServiceCall<Answer> {
+        ServiceCall(
+            from: call.caller.known(as: .node, by: .node), on: call.eventLoop,
+            deadline: call.deadline, mayBePassedOn: true,
+            completion: completion)
+    }
+
+    // MARK: One group
+
+    func describe(
+        _ request: WireDescribeGroupRequest, _ partition: GroupPartition,
+        _ call: ServiceCall<WireDescribeGroupResponse>
+    ) {
+        let group = request.group
+        partition.read(
+            call.step { (found: (description: GroupDescription, committed: [CommittedOffset])) in
+                let image = groups.metadata.current
+                let positions = GroupPosition.all(
+                    of: found.description, committed: found.committed, in: image)
+                let response = WireDescribeGroupResponse(
+                    found.description, positions, coordinator: groups.local, TopicNames(image))
+                guard request.withLag else { return call.succeed(response) }
+                addLag(of: positions[...], to: response, call)
+            }
+        ) { coordinator throws(Failure) in
+            guard let description = coordinator.describe(group) else {
+                throw Failure(
+                    .groupIDNotFound,
+                    "there is no group '\(group)'; `millrace group list` shows those there are")
+            }
+            return (description, coordinator.offsets(of: group))
+        }
+    }
+
+    /// Asks the leaders of the remaining positions, some at a time, and responds when none remain.
+    private func addLag(
+        of remaining: ArraySlice<GroupPosition>, to response: WireDescribeGroupResponse,
+        _ call: ServiceCall<WireDescribeGroupResponse>
+    ) {
+        let some = remaining.prefix(GroupPosition.batchSize)
+        guard !some.isEmpty else { return call.succeed(response) }
+        partitions.performAll(
+            GroupPosition.requests(for: some),
+            call.part(as: call.caller.known(as: .node, by: .node), mayBePassedOn: true) { result in
+                switch result {
+                case .failure(let error): call.fail(error)
+                case .success(let responses):
+                    var response = response
+                    let lags = GroupPosition.lags(
+                        of: some, from: responses, now: SystemClock.unixMilliseconds)
+                    for (index, lag) in zip(some.indices, lags) {
+                        response.partitions[index].add(lag)
+                    }
+                    addLag(of: remaining[some.endIndex...], to: response, call)
+                }
+            })
+    }
+}
+
+extension WireGroupPartition {
+    fileprivate init(_ position: GroupPosition) {
+        self.init()
+        topic = position.name.topic
+        partition = position.name.partition
+        if let member = position.member { memberID = member }
+        guard let committed = position.committed else { return }
+        committedOffset = committed.offset.rawValue
+        metadata = committed.metadata
+        committedAt = committed.committedAt
+    }
+
+    fileprivate mutating func add(_ result: Result<GroupPosition.Lag?, Failure>) {
+        switch result {
+        case .success(let found?):
+            logStartOffset = found.logStartOffset.rawValue
+            highWatermark = found.highWatermark.rawValue
+            lag = found.records
+            lagMs = found.time.milliseconds
+            if let timestamp = found.nextTimestamp { nextTimestamp = timestamp }
+        case .success(nil): break
+        case .failure(let failure): error = failure.message
+        }
+    }
+}
+
+extension WireGroupSummary {
+    fileprivate init(_ summary: GroupSummary, _ coordinator: NodeID) {
+        self.init()
+        group = summary.group
+        state =
+            switch summary.state {
+            case .empty: .empty
+            case .joining, .assigning: .assigning
+            case .reconciling: .reconciling
+            case .stable: .stable
+            }
+        `protocol` =
+            switch summary.protocol {
+            case .consumer: "consumer"
+            case .classic: "classic"
+            case .none: ""
+            }
+        members = Int32(clamping: summary.memberCount)
+        self.coordinator = coordinator.rawValue
+    }
+}
+
+extension WireDescribeGroupResponse {
+    /// Leaves out the topics that the caller may not describe.
+    mutating func filter(by visibility: Visibility) {
+        partitions = visibility.filter(partitions) { .topic($0.topic) }
+        members = members.map { member in
+            var visible = member
+            visible.topics = visibility.filter(member.topics) { .topic($0) }
+            visible.assigned = visibility.filter(member.assigned) { .topic($0.topic) }
+            visible.target = visibility.filter(member.target) { .topic($0.topic) }
+            return visible
+        }
+    }
+
+    fileprivate init(
+        _ description: GroupDescription, _ positions: [GroupPosition], coordinator: NodeID,
+        _ names: TopicNames
+    ) {
+        self.init()
+        summary = WireGroupSummary(description.summary, coordinator)
+        epoch = description.epoch
+        assignor = description.assignor
+        members = description.members.map { member in
+            var wire = WireGroupMember()
+            wire.memberID = member.id
+            wire.instanceID = member.instance ?? ""
+            wire.clientID = member.client.clientID
+            wire.host = member.client.host
+            wire.rack = member.rack ?? ""
+            wire.memberEpoch = member.epoch
+            wire.topics = member.topics
+            wire.topicPattern = member.topicPattern
+            wire.assigned = names.wire(member.assigned)
+            wire.target = names.wire(member.target)
+            return wire
+        }
+        partitions = positions.map(WireGroupPartition.init)
+    }
+}

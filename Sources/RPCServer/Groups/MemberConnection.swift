@@ -1,0 +1,214 @@
+import BrokerServices
+import DataProtos
+import Essentials
+import Groups
+import Metadata
+import NIOCore
+import NodeCore
+import RPC
+
+/// The stream of one member of a group to its client: brings what the coordinator says, be that here or on another
+/// broker, and tells the coordinator how the stream has ended.
+final class MemberConnection: @unchecked Sendable {
+    // Sendable: used on the call's event loop only, but for constants.
+
+    private enum Coordinator {
+        case none
+        case here(GroupPartition, MemberStream)
+        case elsewhere(ClientStream)
+    }
+
+    private let call: ServerCall
+    private let eventLoop: any EventLoop
+    private let records: MemberRecords?
+    private let group: String
+    private let groups: GroupService
+    private let onEvicted: (_ member: String) -> Void
+    private var memberID = ""
+    private var hasHadPartitions = false
+    private var coordinator = Coordinator.none
+    private var hasAnswered = false
+    private var sessionTimeout = Duration.zero
+
+    /// More than the records that are read ahead, and any assignment.
+    private static let maxUnreadBytes = 32 << 20
+    /// How long a member whose token has expired keeps its partitions, so that it can return with a new one.
+    private static let tokenGrace = TimeAmount.seconds(1)
+
+    /// - Parameters:
+    ///   - records: reads them for the client, if it wants that.
+    ///   - onEvicted: called when the member has lost its access, and the coordinator was told that it is gone.
+    init(
+        _ call: ServerCall, group: String, records: MemberRecords?, groups: GroupService,
+        onEvicted: @escaping (_ member: String) -> Void
+    ) {
+        self.call = call
+        eventLoop = call.eventLoop
+        self.records = records
+        self.group = group
+        self.groups = groups
+        self.onEvicted = onEvicted
+    }
+
+    // MARK: The coordinator
+
+    func join(_ request: MemberHeartbeat, releasesAtOnce: Bool, at partition: GroupPartition) {
+        begin()
+        let stream = partition.join(
+            request, of: call.origin.principal, releasesAtOnce: releasesAtOnce
+        ) { event in
+            self.eventLoop.runNow {
+                if case .ended(let reason) = event { return self.fail(reason) }
+                guard let event = WireGroupEvent(event, TopicNames(self.groups.metadata.current))
+                else {
+                    return
+                }
+                self.take(event)
+            }
+        }
+        attach(.here(partition, stream))
+    }
+
+    func join(
+        _ request: WireJoinGroupRequest, at broker: BrokerRegistration, by peers: BrokerPeers
+    ) throws(Failure) {
+        let stream = try peers.join(request, at: broker, for: call) { event, size in
+            self.eventLoop.runNow {
+                if case .elsewhere(let stream) = self.coordinator { stream.consume(size) }
+                self.take(event)
+            }
+        } onEnd: { reason in
+            self.eventLoop.runNow { self.fail(reason) }
+        }
+        begin()
+        attach(.elsewhere(stream))
+    }
+
+    private func begin() {
+        call.onCancel = { self.clientLeft() }
+        call.onWritable = { self.records?.send() }
+        records?.onFailure = { self.fail($0) }
+        groups.memberStreams.add(self) { reason in
+            self.eventLoop.runNow { self.brokerStops(reason) }
+        }
+    }
+
+    private func attach(_ coordinator: Coordinator) {
+        self.coordinator = coordinator
+        // The coordinator may have refused the member before it was attached.
+        if call.isClosed { detach(isGone: true) }
+    }
+
+    // MARK: Events
+
+    private func take(_ event: WireGroupEvent) {
+        guard !call.isClosed else { return }
+        memberID = event.memberID
+        do throws(Failure) {
+            try authorize(event)
+        } catch {
+            return fail(error)
+        }
+        var event = event
+        if hasAnswered {
+            event.sessionTimeoutMs = 0
+        } else {
+            hasAnswered = true
+            sessionTimeout = .milliseconds(event.sessionTimeoutMs)
+            if sessionTimeout > .zero { call.endWhenSilent(for: sessionTimeout) }
+        }
+        guard call.queuedBytes <= Self.maxUnreadBytes else {
+            return fail(
+                Failure(
+                    status: .resourceExhausted,
+                    "the client does not read its stream: \(call.queuedBytes) bytes wait for it; "
+                        + "join again"))
+        }
+        call.send(event)
+        records?.take(event)
+    }
+
+    /// X8: the coordinator does not know the member's permissions, so each event is checked before it is sent.
+    private func authorize(_ event: WireGroupEvent) throws(Failure) {
+        switch event.event {
+        case .assignment(let assignment)?:
+            // Until its first partitions, the stream depends on the subscription that it was opened with.
+            hasHadPartitions = hasHadPartitions || !assignment.partitions.isEmpty
+            guard hasHadPartitions else { return }
+            try groups.authorize(
+                records == nil ? .participate : .consume,
+                assigned: assignment.partitions.map(\.topic), in: group, of: call.caller)
+        case .task(let task)?:
+            try groups.authorize(disclosureOf: task.partitions.map(\.topic), to: call.caller)
+        case .records?, nil: break
+        }
+    }
+
+    // MARK: The end
+
+    /// The stream can't go on, and the client hears why.
+    private func fail(_ reason: Failure) {
+        close()
+        call.fail(reason)
+        if reason.status == .permissionDenied { return evict() }
+        // Who got the records by the stream has nothing to go on with.
+        detach(isGone: records != nil)
+    }
+
+    private func clientLeft() {
+        close()
+        if call.wasRevoked { return evict() }
+        let isGone = call.wasLeftByPeer
+        guard call.header(BrokerPeers.passedOnHeader) != nil else { return detach(isGone: isGone) }
+        // A broker has passed the member on. It resets the stream when the member has gone; if it dies itself, the
+        // member may live and come back through another one.
+        eventLoop.assumeIsolated().execute {
+            self.detach(isGone: isGone && !self.call.hasLostConnection)
+        }
+    }
+
+    /// Takes the partitions from a member that has lost its access, without waiting for its session to expire (X7).
+    private func evict() {
+        var isExpired = false
+        if case .token(let end) = call.caller.proof {
+            isExpired = end <= SystemClock.unixMilliseconds
+        }
+        eventLoop.assumeIsolated().scheduleTask(in: isExpired ? Self.tokenGrace : .zero) {
+            [isExpired] in
+            // The coordinator ends this stream when the member returns by another one.
+            if isExpired, case .none = self.coordinator { return }
+            self.detach(isGone: true)
+            if !self.memberID.isEmpty { self.onEvicted(self.memberID) }
+        }
+    }
+
+    private func brokerStops(_ reason: Failure) {
+        guard !call.isClosed else { return }
+        // The member goes on meanwhile, and comes back through another broker. Its coordinator notices that this
+        // broker is gone.
+        if case .elsewhere = coordinator { coordinator = .none }
+        fail(reason)
+    }
+
+    private func close() {
+        groups.memberStreams.remove(self)
+        records?.stop()
+        call.onCancel = nil
+        call.onWritable = nil
+    }
+
+    private func detach(isGone: Bool) {
+        switch coordinator {
+        case .none: break
+        case .here(let partition, let stream): partition.streamEnded(stream, isGone: isGone)
+        case .elsewhere(let stream) where isGone: stream.cancel()
+        case .elsewhere(let stream):
+            // To the coordinator the end of the stream means that the member has gone. One that is only cut off may go
+            // on for a session, or come back meanwhile.
+            eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(sessionTimeout.nanoseconds)) {
+                stream.cancel()
+            }
+        }
+        coordinator = .none
+    }
+}

@@ -1,0 +1,392 @@
+import BrokerServices
+import DataProtos
+import DequeModule
+import Essentials
+import NIOCore
+import NodeCore
+import Port
+import RPC
+import Records
+import Replicas
+
+/// Reads the partitions that a member has, wherever they are, and sends their records by its stream, as fast as the
+/// client takes them.
+///
+/// Of each partition there is one fetch under way, or one answer that waits for the client. Nothing is fetched for a
+/// client that has enough to read.
+final class MemberRecords: @unchecked Sendable {
+    // Sendable: used on the call's event loop only.
+
+    /// Records in the form in which they are sent.
+    private struct Piece: Sendable {
+        var message: ByteBuffer
+        /// Where to go on.
+        var next: Offset?
+        /// The leader epoch of the record before that.
+        var lastEpoch: LeaderEpoch?
+        /// The member's epoch, which is in the message.
+        var epoch: Int32
+        var share: MemoryBudget.Share?
+    }
+
+    private final class Reading {
+        enum Phase {
+            /// Nothing is under way; it may be in `paused`.
+            case idle
+            /// It is asked where to begin.
+            case locating(ServiceCall<OffsetOutcome>)
+            case fetching(ServiceCall<FetchOutcome>)
+            case converting(RecordWorkers.Ticket, bytes: Int)
+            /// It waits in `ready` until the client takes more.
+            case ready(Piece)
+            case pausing(Scheduled<Void>)
+            case ended
+
+            /// What was read and has not been sent.
+            var bytes: Int {
+                switch self {
+                case .converting(_, let bytes): bytes
+                case .ready(let piece): piece.message.readableBytes
+                case .idle, .locating, .fetching, .pausing, .ended: 0
+                }
+            }
+        }
+
+        let partition: PartitionName
+        /// Of the topic: one that was made again under its name is read from its beginning.
+        let topicID: String
+        /// The next record to be read; `nil` until it is known where to begin.
+        var position: Offset?
+        /// The leader epoch of the record before `position`, if known.
+        var lastEpoch: LeaderEpoch?
+        /// How often the partition has been said not to have `position`.
+        var outOfRangeAnswers = 0
+        var route: RelayedRoute
+        var phase = Phase.idle
+
+        init(_ assigned: WireAssignedPartition, near: Bool) {
+            partition = PartitionName(topic: assigned.topic, partition: assigned.partition)
+            topicID = assigned.topicID
+            if assigned.hasCommittedOffset { position = Offset(assigned.committedOffset) }
+            if assigned.hasCommittedLeaderEpoch, assigned.committedLeaderEpoch >= 0 {
+                lastEpoch = LeaderEpoch(assigned.committedLeaderEpoch)
+            }
+            route = RelayedRoute(isNear: near)
+        }
+    }
+
+    private let call: ServerCall
+    private let eventLoop: any EventLoop
+    private let partitions: PartitionService
+    private let reset: WireOffsetReset
+    private let isNear: Bool
+    private let maxBytes: Int
+    private var readings: [PartitionName: Reading] = [:]
+    private var ready = Deque<Reading>()
+    /// Those that go on once the client has read more.
+    private var paused: [PartitionName: Reading] = [:]
+    /// The sum of what the readings have read and not sent.
+    private var bytesAhead = 0
+    private var memberID = ""
+    private var epoch: Int32 = 0
+
+    /// Called when the stream can't go on.
+    var onFailure: ((Failure) -> Void)?
+
+    /// The most that is read ahead for one member, but for a batch of each partition.
+    private static let maxBytesInAll = 8 << 20
+    private static let minBytes = 16 << 10
+    /// How long a partition may be without news before it is looked for again.
+    private static let maxWait = Duration.seconds(60)
+    private static let pause = TimeAmount.milliseconds(200)
+
+    /// - Parameter near: whether the client wants records of replicas that are near, and not of leaders only.
+    init(
+        _ wanted: WireRecordDelivery, near: Bool, for call: ServerCall, partitions: PartitionService
+    ) {
+        isNear = near
+        self.call = call
+        eventLoop = call.eventLoop
+        self.partitions = partitions
+        reset = wanted.reset
+        maxBytes = min(
+            wanted.maxBytes > 0 ? Int(wanted.maxBytes) : 1 << 20, ReadableRecords.maxBytes)
+    }
+
+    // MARK: What the member has
+
+    /// Learns from an event that the client has been sent.
+    func take(_ event: WireGroupEvent) {
+        memberID = event.memberID
+        epoch = event.memberEpoch
+        guard case .assignment(let assignment) = event.event else { return }
+        var others = readings
+        readings = [:]
+        for assigned in assignment.partitions {
+            let name = PartitionName(topic: assigned.topic, partition: assigned.partition)
+            if let old = others[name], old.topicID == assigned.topicID {
+                readings[name] = old
+                others[name] = nil
+            } else {
+                readings[name] = Reading(assigned, near: isNear)
+            }
+        }
+        for reading in others.values { end(reading) }
+        for reading in readings.values { proceed(reading) }
+    }
+
+    func stop() {
+        let last = readings.values
+        readings = [:]
+        ready = []
+        paused = [:]
+        onFailure = nil
+        for reading in last { end(reading) }
+    }
+
+    private func end(_ reading: Reading) {
+        let phase = reading.phase
+        enter(.ended, reading)
+        switch phase {
+        case .idle, .ready, .ended: break
+        case .locating(let call): call.cancel()
+        case .fetching(let call): call.cancel()
+        case .converting(let ticket, _): ticket.cancel()
+        case .pausing(let timer): timer.cancel()
+        }
+    }
+
+    // MARK: Reading
+
+    private var hasRoom: Bool { call.isWritable && bytesAhead < Self.maxBytesInAll }
+
+    private func resumeThosePaused() {
+        guard hasRoom else { return }
+        let paused = paused.values
+        self.paused = [:]
+        for reading in paused { proceed(reading) }
+    }
+
+    private func enter(_ phase: Reading.Phase, _ reading: Reading) {
+        bytesAhead += phase.bytes - reading.phase.bytes
+        reading.phase = phase
+    }
+
+    private func proceed(_ reading: Reading) {
+        guard case .idle = reading.phase else { return }
+        guard hasRoom else { return paused[reading.partition] = reading }
+        guard let position = reading.position else { return locate(reading, after: nil) }
+        var request = FetchRecordsRequest(partition: reading.partition, offset: position)
+        request.lastReadEpoch = reading.lastEpoch
+        request.maxWait = Self.maxWait
+        request.maxBytes = min(
+            maxBytes, max(Self.minBytes, Self.maxBytesInAll / max(1, readings.count)))
+        let step = reading.route.next(now: eventLoop.now)
+        let fetch = part { (result: Result<FetchOutcome, Failure>) in
+            guard case .fetching = reading.phase else { return }
+            reading.phase = .idle
+            self.fetched(result, of: reading, from: position, by: step)
+        }
+        reading.phase = .fetching(fetch)
+        switch step {
+        case .leader(let asks):
+            if asks { request.rack = partitions.rack }
+            partitions.perform(request, fetch)
+        case .replica(let replica):
+            partitions.fetch(request, from: replica, fetch)
+        }
+    }
+
+    private func fetched(
+        _ result: Result<FetchOutcome, Failure>, of reading: Reading, from position: Offset,
+        by step: RelayedRoute.Step
+    ) {
+        switch (result, step) {
+        case (.success(let outcome), .leader(asks: true)):
+            let replica = outcome.preferredReplica.map {
+                partitions.nearest(of: reading.partition, named: $0)
+            }
+            reading.route.suggested(replica, now: eventLoop.now)
+            if replica != nil { return proceed(reading) }
+        case (.failure, .replica):
+            // The leader knows better, or says why.
+            reading.route.refused(now: eventLoop.now)
+            return proceed(reading)
+        default: break
+        }
+        switch result {
+        // Many may come at the same time, and what there is no room for is fetched again.
+        case .success where !hasRoom: paused[reading.partition] = reading
+        case .success(let outcome):
+            reading.outOfRangeAnswers = 0
+            convert(outcome, of: reading, from: position)
+        case .failure(let error): failed(reading, error)
+        }
+    }
+
+    private func part<Answer>(
+        _ completion: @escaping (Result<Answer, Failure>) -> Void
+    ) -> ServiceCall<Answer> {
+        ServiceCall(
+            from: call.caller, on: eventLoop, mayBePassedOn: true, completion: completion)
+    }
+
+    private func failed(_ reading: Reading, _ error: Failure) {
+        if error.code == .offsetOutOfRange {
+            // A leader that has been replaced, and has not heard of that, may lack the newest records.
+            reading.outOfRangeAnswers += 1
+            guard reading.outOfRangeAnswers > 2 else { return tryLater(reading) }
+            reading.outOfRangeAnswers = 0
+            if reset == .fail { return fail(reading, error) }
+            locate(reading, after: reading.position)
+        } else if error.isRetriable || error.code == nil {
+            tryLater(reading)
+        } else {
+            fail(reading, error)
+        }
+    }
+
+    private func tryLater(_ reading: Reading) {
+        reading.phase = .pausing(
+            eventLoop.assumeIsolated().scheduleTask(in: Self.pause) {
+                guard case .pausing = reading.phase else { return }
+                reading.phase = .idle
+                self.proceed(reading)
+            })
+    }
+
+    private func fail(_ reading: Reading, _ error: Failure) {
+        var error = error
+        error.message = "\(reading.partition) can't be read: \(error.message)"
+        onFailure?(error)
+    }
+
+    // MARK: Where to begin
+
+    /// - Parameter gap: where the next record would have been; `nil` if nothing was committed.
+    private func locate(_ reading: Reading, after gap: Offset?) {
+        guard reset != .fail else {
+            return fail(
+                reading,
+                Failure(
+                    .offsetOutOfRange,
+                    "the group has not committed an offset there; commit one, or ask for another `reset`"
+                ))
+        }
+        let request = OffsetRequest(
+            partition: reading.partition, query: reset == .latest ? .latest : .earliest)
+        let question = part { (result: Result<OffsetOutcome, Failure>) in
+            guard case .locating = reading.phase else { return }
+            reading.phase = .idle
+            guard case .success(let outcome) = result, let start = outcome.offset else {
+                return self.tryLater(reading)
+            }
+            reading.position = start
+            reading.lastEpoch = nil
+            // G9: a group that begins at the end commits that, or its next member would begin behind what comes
+            // meanwhile.
+            if gap != nil || self.reset == .latest {
+                self.tell(start, after: gap, reading.partition)
+            }
+            self.proceed(reading)
+        }
+        reading.phase = .locating(question)
+        partitions.perform(request, question)
+    }
+
+    /// Tells where the client's records begin.
+    private func tell(_ start: Offset, after gap: Offset?, _ partition: PartitionName) {
+        var records = WirePartitionRecords(partition)
+        if let gap {
+            records.gapStart = gap.rawValue
+            records.gapEnd = start.rawValue
+        }
+        records.nextOffset = start.rawValue
+        call.send(WireGroupEvent(records, memberID, epoch))
+    }
+
+    // MARK: To the client
+
+    private func convert(_ outcome: FetchOutcome, of reading: Reading, from position: Offset) {
+        guard outcome.batches.readableBytes > 0 else { return proceed(reading) }
+        let workers = partitions.replicas.environment.workers
+        let bound = NIOLoopBound(reading, eventLoop: eventLoop)
+        let (partition, encoding) = (reading.partition, call.encoding)
+        let (memberID, epoch, maxBytes) = (memberID, epoch, maxBytes)
+        let size = outcome.batches.readableBytes
+        let ticket = workers.perform(
+            for: call.connectionID, maxBytes: Compression.maxDecompressedBytes, on: eventLoop
+        ) {
+            Result { () throws(Failure) in
+                let (page, next) = try ReadableRecords.page(
+                    in: outcome.batches, from: position, maxBytes: maxBytes,
+                    leavingOut: outcome.abortedRecords)
+                var piece = Piece(
+                    message: ByteBuffer(), next: next,
+                    lastEpoch: next.flatMap { outcome.leaderEpoch(before: $0) }, epoch: epoch,
+                    share: outcome.share)
+                guard !page.isEmpty else { return piece }
+                var records = WirePartitionRecords(partition)
+                records.records = page
+                records.nextOffset = (next ?? position).rawValue
+                piece.message = try encoding.encode(WireGroupEvent(records, memberID, epoch))
+                return piece
+            }
+        } then: { result in
+            let reading = bound.value
+            guard case .converting = reading.phase else { return }
+            self.enter(.idle, reading)
+            switch result {
+            case .success(let piece)?:
+                self.enter(.ready(piece), reading)
+                self.ready.append(reading)
+                self.send()
+            case .failure(let error)?:
+                self.failed(reading, error)
+                // Other partitions may have waited for the room that this one took.
+                self.resumeThosePaused()
+            // The broker stops.
+            case nil: break
+            }
+        }
+        enter(.converting(ticket, bytes: size), reading)
+    }
+
+    /// Sends what is ready, as far as the client takes it.
+    func send() {
+        while call.isWritable, let reading = ready.popFirst() {
+            // The partition may have gone to another member meanwhile.
+            guard case .ready(let piece) = reading.phase else { continue }
+            enter(.idle, reading)
+            // With another epoch the client could not commit: the records are read again.
+            if piece.message.readableBytes == 0 || piece.epoch == epoch {
+                if piece.message.readableBytes > 0 {
+                    call.send([piece.message], holding: piece.share)
+                }
+                reading.position = max(reading.position ?? 0, piece.next ?? 0)
+                reading.lastEpoch = piece.lastEpoch ?? reading.lastEpoch
+            }
+            // Reading goes on in a later turn, so that one long log does not hold up the event loop.
+            let bound = NIOLoopBound(reading, eventLoop: eventLoop)
+            eventLoop.executeYielding { self.proceed(bound.value) }
+        }
+        resumeThosePaused()
+    }
+}
+
+extension WirePartitionRecords {
+    fileprivate init(_ name: PartitionName) {
+        self.init()
+        topic = name.topic
+        partition = name.partition
+    }
+}
+
+extension WireGroupEvent {
+    fileprivate init(_ records: WirePartitionRecords, _ memberID: String, _ epoch: Int32) {
+        self.init()
+        self.memberID = memberID
+        memberEpoch = epoch
+        self.records = records
+    }
+}

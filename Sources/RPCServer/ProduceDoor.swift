@@ -1,0 +1,161 @@
+import BrokerServices
+import DataProtos
+import Essentials
+import Metadata
+import NIOCore
+import NodeCore
+import RPC
+import Records
+import Replicas
+import Transactions
+
+/// `millrace.v1.Broker/Produce`: appends record batches, or readable records, to partitions.
+///
+/// Batches go to the partition's leader only, and their bytes are not touched on the way to it.
+/// Readable records are made into batches here and passed on to wherever their partition is led.
+struct ProduceDoor: Sendable {
+    let partitions: PartitionService
+    let partitioner = StickyPartitioner()
+
+    func register(in router: inout Router) {
+        router.serve(MethodPath.produce, maxRequestBytes: .max) { call throws(Failure) in
+            call.markAsWrite()
+            if call.encoding == .protobuf, let request = ProduceRequestView(compact: call.request) {
+                try append(request, for: call)
+            } else {
+                convert(call)
+            }
+        }
+    }
+
+    /// Reads a request that may be in the readable form, and makes its records into batches, off the event
+    /// loop: millions of records fit into one.
+    private func convert(_ call: ServerCall) {
+        let bytes = call.request
+        let encoding = call.encoding
+        let image = partitions.metadata.current
+        let ticket = partitions.replicas.environment.workers.perform(
+            for: call.connectionID, maxBytes: ReadableRecords.memory(forRequestOf: bytes),
+            on: call.eventLoop
+        ) { [partitioner, partitions, caller = call.caller] in
+            Result { () throws(Failure) -> (ProduceRequestView, [ReadableRecords.Group]) in
+                var request =
+                    switch encoding {
+                    case .json: try ProduceRequestView(json: bytes)
+                    case .protobuf: try ProduceRequestView(protobuf: bytes)
+                    }
+                guard request.recordBatches.readableBytes == 0 else {
+                    guard request.records.isEmpty else {
+                        throw Failure(
+                            .invalidRequest,
+                            "a request holds `records` or `record_batches`, not both")
+                    }
+                    return (request, [])
+                }
+                // Access is checked first, so that no error tells a stranger whether the topic exists.
+                try partitions.authorize(ProduceRequest.self, on: request.topic, of: caller)
+                let groups = try ReadableRecords.batches(
+                    of: request, image: image, partitioner: partitioner)
+                request.records = []
+                return (request, groups)
+            }
+        } then: { result in
+            guard let result else { return }
+            call.end(with: result) { converted throws(Failure) in
+                let (request, groups) = converted
+                if groups.isEmpty {
+                    try append(request, for: call)
+                } else {
+                    try append(groups, of: request, for: call)
+                }
+            }
+        }
+        call.onCancel = { ticket.cancel() }
+    }
+
+    /// The compact form: the caller has to know the leader, and hears of it when it does not.
+    private func append(_ request: ProduceRequestView, for call: ServerCall) throws(Failure) {
+        guard let partition = request.partition else {
+            throw Failure(.invalidRequest, "`record_batches` need a `partition`")
+        }
+        let acks = request.acks
+        partitions.perform(
+            request.request(request.recordBatches, to: partition, on: try request.terms()),
+            call.forService { result in
+                call.end(with: result) { outcome in
+                    call.respond(
+                        WireProduceResponse([WireProduceResult(partition, outcome, acks: acks)]))
+                }
+            })
+    }
+
+    /// The readable form: one batch a partition, wherever that partition is led.
+    private func append(
+        _ groups: [ReadableRecords.Group], of request: ProduceRequestView, for call: ServerCall
+    ) throws(Failure) {
+        let terms = try request.terms()
+        partitions.performAll(
+            groups.map { request.request($0.batch, to: $0.partition, on: terms) },
+            // All start at once, so that later calls cannot overtake them; each is for another partition.
+            batchSize: .max,
+            call.forService(mayBePassedOn: true) { result in
+                call.end(with: result) { answers throws(Failure) in
+                    call.respond(try Self.response(answers, to: groups, acks: request.acks))
+                }
+            })
+    }
+
+    /// - Throws: the first error when nothing was written: the call as a whole has failed.
+    private static func response(
+        _ answers: [Result<ProduceOutcome, Failure>], to groups: [ReadableRecords.Group],
+        acks: Acknowledgement
+    ) throws(Failure) -> WireProduceResponse {
+        var firstError: Failure?
+        var hasWritten = false
+        let results = zip(groups, answers).map { group, answer in
+            switch answer {
+            case .success(let outcome):
+                hasWritten = true
+                return WireProduceResult(group.partition, outcome, acks: acks)
+            case .failure(let error):
+                firstError = firstError ?? error
+                var failed = WireProduceResult()
+                failed.partition = group.partition
+                failed.error = (error.code ?? .unknownServerError).name
+                failed.message = error.message
+                return failed
+            }
+        }
+        if let firstError, !hasWritten { throw firstError }
+        return WireProduceResponse(results)
+    }
+}
+
+extension ProduceRequestView {
+    fileprivate func request(_ batches: ByteBuffer, to partition: Int32, on terms: WriteTerms)
+        -> ProduceRequest
+    {
+        ProduceRequest(
+            partition: PartitionName(topic: topic, partition: partition), batches: batches,
+            acks: acks,
+            timeout: timeoutMilliseconds > 0
+                ? .milliseconds(timeoutMilliseconds) : ProduceRequest.defaultTimeout, terms: terms)
+    }
+}
+
+extension WireProduceResult {
+    fileprivate init(_ partition: Int32, _ outcome: ProduceOutcome, acks: Acknowledgement) {
+        self.init()
+        self.partition = partition
+        if acks != .none { baseOffset = outcome.baseOffset.rawValue }
+        if let time = outcome.appendTime { timestamp = time }
+        count = Int32(outcome.count)
+    }
+}
+
+extension WireProduceResponse {
+    fileprivate init(_ results: [WireProduceResult]) {
+        self.init()
+        self.results = results
+    }
+}

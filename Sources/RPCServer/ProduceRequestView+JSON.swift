@@ -1,0 +1,246 @@
+import BrokerServices
+import DataProtos
+import Essentials
+import FoundationEssentials
+import Identity
+import NIOCore
+import RPC
+import Records
+import Replicas
+
+extension ProduceRequestView {
+    /// Reads either form from protobuf's JSON mapping, but for `json` payloads, whose text is kept as it
+    /// was sent.
+    init(json text: ByteBuffer) throws(Failure) {
+        // `curl -X POST` alone sends nothing, which stands for an empty message.
+        guard text.readableBytes > 0 else { return }
+        self = try JSONReader.read(text) { reader throws(Failure) in
+            var request = ProduceRequestView()
+            try reader.fields(
+                of: "the request",
+                in: [
+                    "topic", "partition", "acks", "timeoutMs",
+                    "records", "recordBatches", "transactionalId", "producerId", "producerEpoch",
+                    "expectedEndOffset", "expectedLastSequence",
+                ]
+            ) { reader, name throws(Failure) in
+                try request.read(name, &reader)
+            }
+            return request
+        }
+    }
+
+    private mutating func read(
+        _ name: String, _ reader: inout JSONReader
+    ) throws(Failure) {
+        switch name {
+        case "topic": topic = Self.name(try reader.string("topic"))
+        case "partition": partition = try reader.integer("partition")
+        case "acks": acks = Acknowledgement(try Self.acks(&reader))
+        case "timeoutMs": timeoutMilliseconds = try reader.integer("timeoutMs")
+        case "transactionalId": transactionalID = Self.name(try reader.string(name))
+        case "producerId": producerID = try reader.integer(name)
+        case "producerEpoch": producerEpoch = try reader.integer(name)
+        case "expectedEndOffset": expectedEnd = try reader.integer(name)
+        case "expectedLastSequence": expectedLastSequence = try reader.integer(name)
+        case "recordBatches": recordBatches = try reader.base64("recordBatches")
+        case "records":
+            guard try reader.peek() == .array else {
+                throw try reader.mismatch(
+                    "records", #"an array such as [{"value": {"text": "hello"}}]"#)
+            }
+            // If the field is repeated, the last one counts; otherwise each would have a limit of its own.
+            records = []
+            var count = 0
+            try reader.readArray { reader throws(Failure) in
+                try Self.count(&count)
+                records.append(try Self.record(&reader, number: records.count, &count))
+            }
+        default: try reader.skipValue()
+        }
+    }
+
+    private static func acks(_ reader: inout JSONReader) throws(Failure) -> WireAcks {
+        let names: [(String, WireAcks)] = [
+            ("ACKS_ALL", .all), ("ACKS_LEADER", .leader), ("ACKS_NONE", .none),
+            ("ACKS_UNSPECIFIED", .unspecified),
+        ]
+        if try reader.peek() == .number {
+            let number: Int32 = try reader.integer("acks")
+            if let acks = names.first(where: { $0.1.rawValue == number }) { return acks.1 }
+            throw Failure(
+                .invalidRequest, "`acks` is ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \(number)")
+        }
+        let name = Self.name(try reader.string("acks"))
+        guard let acks = names.first(where: { $0.0 == name }) else {
+            throw Failure(
+                .invalidRequest, "`acks` is ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \"\(name)\"")
+        }
+        return acks.1
+    }
+
+    private static func record(
+        _ reader: inout JSONReader, number: Int, _ count: inout Int
+    ) throws(Failure) -> Record {
+        var record = Record()
+        try reader.fields(
+            of: "records[\(number)]", in: ["key", "value", "headers", "timestamp", "offset"]
+        ) { reader, name throws(Failure) in
+            switch name {
+            case "key": record.key = try payload(&reader, "records[\(number)].key")
+            case "value": record.value = try payload(&reader, "records[\(number)].value")
+            case "timestamp":
+                record.timestamp = try reader.integer("records[\(number)].timestamp")
+            case "headers":
+                guard try reader.peek() == .array else {
+                    throw try reader.mismatch(
+                        "records[\(number)].headers",
+                        #"an array such as [{"name": "trace", "value": {"text": "7"}}]"#)
+                }
+                try reader.readArray { reader throws(Failure) in
+                    try Self.count(&count)
+                    let place = "records[\(number)].headers[\(record.headers.count)]"
+                    record.headers.append(try header(&reader, place))
+                }
+            // Answers have an offset; sent back it means nothing.
+            default: try reader.skipValue()
+            }
+        }
+        return record
+    }
+
+    private static func header(
+        _ reader: inout JSONReader, _ place: String
+    ) throws(Failure) -> RecordHeader {
+        var header = RecordHeader(name: "", value: nil)
+        try reader.fields(of: place, in: ["name", "value"]) { reader, name throws(Failure) in
+            if name == "name" {
+                header.name = String(buffer: try reader.string("\(place).name"))
+            } else {
+                header.value = try payload(&reader, "\(place).value")
+            }
+        }
+        return header
+    }
+
+    private static func payload(
+        _ reader: inout JSONReader, _ place: @autoclosure () -> String
+    ) throws(Failure) -> ByteBuffer {
+        let kind = try reader.peek()
+        guard kind == .object else {
+            let form = kind == .string ? "text" : "json"
+            let given = JSONReader.excerpt(of: try reader.readText()) ?? "…"
+            throw Failure(
+                .invalidRequest,
+                "`\(place())` has to say in which form it is given: {\"\(form)\": \(given)} instead of"
+                    + " \(given) (the forms are text, json, and bytes in base64)")
+        }
+        var stored: ByteBuffer?
+        try reader.readObject { reader, name throws(Failure) in
+            // null is a value in JSON, and elsewhere stands for a field that is not there.
+            if name != "json", try reader.peek() == .null { return try reader.skipValue() }
+            let payload: ByteBuffer
+            switch name {
+            case "text": payload = try reader.string("\(place()).text")
+            case "bytes": payload = try reader.base64("\(place()).bytes")
+            case "json": payload = try reader.readText()
+            default:
+                throw Failure(
+                    .invalidRequest,
+                    "`\(place())` has no field \"\(name)\": it needs text, json or bytes, such as"
+                        + #" {"text": "hello"}"#)
+            }
+            guard stored == nil else {
+                throw Failure(
+                    .invalidRequest, "`\(place())` has more than one of text, json and bytes")
+            }
+            stored = payload
+        }
+        guard let stored else {
+            throw Failure(
+                .invalidRequest,
+                "`\(place())` needs text, json or bytes, such as {\"text\": \"hello\"}; leave the"
+                    + " field out for none")
+        }
+        return stored
+    }
+}
+
+extension JSONReader {
+    /// Shows `field` every field of an object that is not null, by its lowerCamelCase name.
+    ///
+    /// - Parameter names: of all fields that there are.
+    fileprivate mutating func fields(
+        of place: @autoclosure () -> String, in names: [String],
+        _ field: (inout JSONReader, String) throws(Failure) -> Void
+    ) throws(Failure) {
+        guard try peek() == .object else { throw try mismatch(place(), "an object") }
+        try readObject { reader, name throws(Failure) in
+            // The names of the .proto file are taken as well.
+            let known = names.contains(name) ? name : Self.lowerCamelCase(name)
+            guard names.contains(known) else {
+                throw Failure(
+                    .invalidRequest,
+                    "unknown field \"\(name)\" in \(place()); there are \(names.joined(separator: ", "))"
+                )
+            }
+            if try reader.peek() == .null {
+                try reader.skipValue()
+            } else {
+                try field(&reader, known)
+            }
+        }
+    }
+
+    private static func lowerCamelCase(_ name: String) -> String {
+        let words = name.split(separator: "_")
+        return words.dropFirst().reduce(String(words.first ?? "")) { $0 + $1.capitalized }
+    }
+
+    fileprivate mutating func string(
+        _ place: @autoclosure () -> String
+    ) throws(Failure) -> ByteBuffer {
+        guard try peek() == .string else { throw try mismatch(place(), "a string") }
+        return try readString()
+    }
+
+    /// A whole number, or a string that has one.
+    fileprivate mutating func integer<Value: FixedWidthInteger>(
+        _ place: @autoclosure () -> String
+    ) throws(Failure) -> Value {
+        let kind = try peek()
+        guard kind == .number || kind == .string else {
+            throw try mismatch(place(), "a whole number")
+        }
+        let start = self
+        let text = String(buffer: kind == .string ? try readString() : try readText())
+        if let value = Value(text) ?? Double(text).flatMap({ Value(exactly: $0) }) { return value }
+        self = start
+        throw try mismatch(place(), "a whole number from \(Value.min) to \(Value.max)")
+    }
+
+    fileprivate mutating func base64(
+        _ place: @autoclosure () -> String
+    ) throws(Failure) -> ByteBuffer {
+        let start = self
+        guard let data = [UInt8](base64Digits: Array(buffer: try string(place()))) else {
+            self = start
+            throw try mismatch(place(), "bytes in base64")
+        }
+        return ByteBuffer(bytes: data)
+    }
+
+    /// An error that says what stands at `place` instead of what should.
+    fileprivate mutating func mismatch(
+        _ place: String, _ expected: String
+    ) throws(Failure) -> Failure {
+        let kind = try peek()
+        let given = Self.excerpt(of: try readText()) ?? kind.rawValue
+        return Failure(.invalidRequest, "`\(place)` has to be \(expected), not \(given)")
+    }
+
+    /// The text, if it is short enough for an error message.
+    fileprivate static func excerpt(of text: ByteBuffer) -> String? {
+        text.readableBytes <= 60 ? String(buffer: text) : nil
+    }
+}

@@ -1,0 +1,15 @@
+import BrokerServices
+import DataProtos
+import RPC
+
+/// `millrace.v1.Broker/InitProducerId`.
+enum ProducerIDsDoor {
+    static func register(_ transactions: TransactionService, in router: inout Router) {
+        router.unary(MethodPath.initProducerID) {
+            (_: WireInitProducerIdRequest, context) -> WireInitProducerIdResponse in
+            var answer = WireInitProducerIdResponse()
+            answer.producerID = try await transactions.newProducerID(for: context.caller)
+            return answer
+        }
+    }
+}

@@ -1,0 +1,56 @@
+import BrokerServices
+import DataProtos
+import Essentials
+import NIOCore
+import RPC
+import Records
+import Replicas
+
+/// Makes fetch answers in the readable form, off the event loops: there is no telling how much comes out of
+/// compressed batches.
+struct ReadableFetch: Sendable {
+    struct Answer: Sendable {
+        var message: ByteBuffer
+        /// Where to go on, past what is not shown; `nil` when there was nothing.
+        var next: Offset?
+    }
+
+    let workers: RecordWorkers
+    let encoding: PayloadEncoding
+    let maxBytes: Int
+
+    /// - Parameter completion: called on `eventLoop`, unless the work is cancelled or the broker stops.
+    func convert(
+        _ outcome: FetchOutcome, from offset: Offset, for connection: ObjectIdentifier,
+        on eventLoop: any EventLoop,
+        completion: @escaping @Sendable (Result<Answer, Failure>) -> Void
+    ) -> RecordWorkers.Ticket {
+        workers.perform(
+            for: connection, maxBytes: Compression.maxDecompressedBytes, on: eventLoop
+        ) {
+            Result { () throws(Failure) in try answer(outcome, from: offset) }
+        } then: { result in
+            if let result { completion(result) }
+        }
+    }
+
+    private func answer(
+        _ outcome: FetchOutcome, from offset: Offset
+    ) throws(Failure) -> Answer {
+        var response = WireFetchResponse()
+        response.highWatermark = outcome.highWatermark.rawValue
+        response.logStartOffset = outcome.logStartOffset.rawValue
+        response.leaderEpoch = outcome.leaderEpoch.rawValue
+        if let end = outcome.lastStableOffset { response.lastStableOffset = end.rawValue }
+        response.unconfirmedMs = outcome.unconfirmedMilliseconds
+        if let replica = outcome.preferredReplica {
+            response.preferredReadReplica = replica.rawValue
+        }
+        let next: Offset?
+        (response.records, next) = try ReadableRecords.page(
+            in: outcome.batches, from: offset, maxBytes: min(maxBytes, ReadableRecords.maxBytes),
+            leavingOut: outcome.abortedRecords)
+        if let next { response.nextOffset = next.rawValue }
+        return Answer(message: try encoding.encode(response), next: next)
+    }
+}

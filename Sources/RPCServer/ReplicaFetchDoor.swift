@@ -1,0 +1,113 @@
+import Essentials
+package import Logging
+import NIOCore
+package import RPC
+package import Replicas
+
+/// `millrace.internal.v1.Replica`: both ends of it.
+package enum ReplicaFetchDoor {
+    static let followPath = "/millrace.internal.v1.Replica/Follow"
+
+    // MARK: The leader's end
+
+    static func register(_ fetches: ReplicaFetchService, in router: inout Router) {
+        router.registerDialogue(followPath, maxRequestBytes: Router.partitionList) { call in
+            do throws(Failure) {
+                try follow(call, fetches)
+            } catch {
+                call.fail(error)
+            }
+        }
+    }
+
+    private static func follow(
+        _ call: ServerCall, _ fetches: ReplicaFetchService
+    ) throws(Failure) {
+        let request = try ReplicaFetchCoding.decodeRequest(call.request)
+        let stream = try fetches.follow(request, over: Follower(call: call), on: call.eventLoop)
+        // This broker may be about to stop.
+        guard !call.isClosed else { return }
+        // The follower is to know that it is served, though nothing may be new for hours.
+        call.send(ReplicaFetchCoding.encode([]))
+        call.onMessage = { message in
+            do throws(Failure) {
+                stream.take(try ReplicaFetchCoding.decodeRequest(message))
+            } catch {
+                stream.end(because: error)
+            }
+        }
+        call.onWritable = { stream.becameWritable() }
+        call.onCancel = { stream.end() }
+    }
+
+    private final class Follower: FollowerConnection {
+        private let call: ServerCall
+
+        init(call: ServerCall) { self.call = call }
+
+        func send(_ answers: [FollowerAnswer]) { call.send(ReplicaFetchCoding.encode(answers)) }
+
+        var isWritable: Bool { call.isWritable }
+
+        func end(because reason: Failure?) {
+            if let reason { call.fail(reason) } else { call.finish() }
+        }
+    }
+
+    // MARK: The follower's end
+
+    package static func connect(credentials: CallCredentials = CallCredentials(), logger: Logger)
+        -> ConnectToLeader
+    {
+        { host, port, eventLoop, hear in
+            var limits = RPCLimits()
+            // An answer holds a batch at least, however large the leader lets batches be.
+            limits.maxMessageBytes = Int(Int32.max)
+            // A leader that can't be reached any more may be reached by another connection.
+            limits.keepAliveInterval = .seconds(1)
+            limits.keepAliveTimeout = .milliseconds(2500)
+            limits.connectTimeout = .seconds(1)
+            let client = RPCClient(
+                host: host, port: port, eventLoop: eventLoop, limits: limits,
+                credentials: credentials, logger: logger)
+            return Leader(client, hear)
+        }
+    }
+
+    private final class Leader: LeaderConnection, @unchecked Sendable {
+        // Sendable: used on the client's event loop only.
+
+        private let client: RPCClient
+        private let hear: @Sendable (LeaderNews) -> Void
+        private var stream: ClientStream?
+
+        init(_ client: RPCClient, _ hear: @escaping @Sendable (LeaderNews) -> Void) {
+            self.client = client
+            self.hear = hear
+        }
+
+        func tell(_ request: ReplicaFetchRequest) {
+            let message = ReplicaFetchCoding.encode(request)
+            if let stream { return stream.send([message]) }
+            stream = client.serverStream(
+                followPath, [message], isDialogue: true,
+                onMessage: { [hear] message in
+                    do throws(Failure) {
+                        hear(
+                            .answers(
+                                try ReplicaFetchCoding.decodeAnswers(message),
+                                size: message.readableBytes))
+                    } catch {
+                        hear(.lost(error))
+                    }
+                },
+                onEnd: { [hear] error in
+                    hear(.lost(error ?? Failure(.networkException, "the leader ended the stream")))
+                })
+        }
+
+        func taken(_ bytes: Int) { stream?.consume(bytes) }
+
+        func close() { client.close() }
+    }
+}

@@ -1,0 +1,41 @@
+import AdminProtos
+import Configuration
+import Essentials
+import HashTreeCollections
+import Metadata
+package import NodeCore
+import RPC
+
+extension Router {
+    /// For a broker with several listeners: what replicas and controllers say of brokers has the addresses for nodes,
+    /// and clients are told those of the listener that they have come to.
+    package mutating func translateAddresses(
+        by metadata: BrokerMetadata, cluster: ClusterService
+    ) {
+        let path = MethodPath.describeCluster
+        unary(path) { (request: WireDescribeClusterRequest, context) in
+            var answer: WireDescribeClusterResponse = try await cluster.send(
+                request, to: path, timeout: .seconds(5), for: context.caller)
+            for (index, node) in answer.nodes.enumerated() {
+                guard
+                    let broker = metadata.current.brokers[NodeID(node.id)]?.seen(by: context.caller)
+                else { continue }
+                answer.nodes[index].host = broker.host
+                answer.nodes[index].port = Int32(clamping: broker.port)
+            }
+            return answer
+        }
+        intercept { _, _, handler in
+            { call in
+                call.locateLeader = { leader in
+                    guard let broker = metadata.current.brokers[leader.id]?.seen(by: call.caller)
+                    else { return nil }
+                    var leader = leader
+                    (leader.host, leader.port) = (broker.host, broker.port)
+                    return leader
+                }
+                handler(call)
+            }
+        }
+    }
+}

@@ -1,0 +1,290 @@
+import Configuration
+import Essentials
+import Logging
+import NIOCore
+import Storage
+import Synchronization
+
+/// Compacts the logs of a broker: from time to time those that need it, beginning with the dirtiest.
+///
+/// Owned by the control loop; the work is done on threads of its own, and what changes a log on the event
+/// loop that owns it. `status` may be read anywhere.
+package final class LogCleaner: @unchecked Sendable {
+    // Sendable: `timer` and `isStopped` are touched on `controlLoop` only; the rest is constant, or
+    // guards itself.
+
+    package struct Options: Sendable {
+        package let isEnabled: Bool
+        /// The logs that are compacted at a time.
+        let threads: Int
+        /// How often the cleaner looks for logs to compact.
+        var backoff: Duration
+        /// The memory for keys, over all threads.
+        let dedupeBufferBytes: Int
+        /// The most that is read and written; `nil` for no limit.
+        let maxBytesPerSecond: Int64?
+        /// How long it is remembered what a producer has sent.
+        let producerRetention: Duration
+    }
+
+    let options: Options
+    private let shards: [ReplicaShard]
+    /// The time of day in milliseconds since 1970, as records carry it.
+    private let wallClock: @Sendable () -> Int64
+    private let controlLoop: any EventLoop
+    private let logger: Logger
+    private let pool: WorkerPool
+    private let throttle: CleanerThrottle
+    private let state = Mutex(State())
+    private var timer: RepeatedTask?
+    private var isStopped = false
+
+    private struct State: Sendable {
+        var status = CleanerStatus()
+        /// A round is under way.
+        var isBusy = false
+        /// The logs whose last compaction failed: the finding, when it is retried, and how often it has failed.
+        var failures: [TopicPartition: (finding: String, retryAt: MonotonicTime, count: Int)] =
+            [:]
+        /// When the round began, or last read or wrote anything.
+        var progressedAt = MonotonicTime.zero
+    }
+
+    init(
+        options: Options, shards: [ReplicaShard], controlLoop: any EventLoop, pool: WorkerPool,
+        wallClock: @escaping @Sendable () -> Int64, logger: Logger
+    ) {
+        self.options = options
+        self.shards = shards
+        self.wallClock = wallClock
+        self.controlLoop = controlLoop
+        self.logger = logger
+        self.pool = pool
+        throttle = CleanerThrottle(bytesPerSecond: options.maxBytesPerSecond)
+    }
+
+    package var status: CleanerStatus { state.withLock { $0.status } }
+
+    /// A round that neither reads nor writes for this long is stuck.
+    private static let maxStall = Duration.seconds(60)
+    /// Starts low, because a disk that was full for a moment should not stop compaction for minutes.
+    private static let retryBackoff = Backoff(initial: .seconds(10), limit: .seconds(300))
+
+    /// What keeps logs from being compacted, each in a sentence with the next step.
+    func problems(now: MonotonicTime) -> [String] {
+        state.withLock { state in
+            let idle = now - state.progressedAt
+            let stall =
+                "the log cleaner has made no progress for \(idle.components.seconds) s; check the disks in "
+                + "`millrace cluster`, and restart this broker if they are sound"
+            return state.failures.values.map(\.finding).sorted()
+                + (state.isBusy && idle >= Self.maxStall ? [stall] : [])
+        }
+    }
+
+    func start() {
+        guard options.isEnabled else { return }
+        let interval = TimeAmount.nanoseconds(options.backoff.nanoseconds)
+        controlLoop.execute { [self] in
+            guard !isStopped else { return }
+            timer = controlLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) {
+                [unowned self] _ in beginRound()
+            }
+        }
+    }
+
+    /// Aborts running compactions and starts no more; shut down the pool to wait for them.
+    func stop() async {
+        throttle.stop()
+        await withCheckedContinuation { continuation in
+            controlLoop.execute { [self] in
+                isStopped = true
+                timer?.cancel()
+                timer = nil
+                continuation.resume()
+            }
+        }
+    }
+
+    // MARK: Rounds
+
+    /// Looks for logs to compact, and compacts them.
+    private func beginRound() {
+        let isFirst = state.withLock { state in
+            defer { state.isBusy = true }
+            if !state.isBusy { state.progressedAt = SystemClock.now }
+            return !state.isBusy
+        }
+        guard isFirst, !isStopped else { return }
+        let wallClock = wallClock()
+        let found = shards.map { shard in
+            shard.eventLoop.submit {
+                shard.replicas.values.compactMap { $0.compactionCandidate(wallClock: wallClock) }
+            }
+        }
+        EventLoopFuture.whenAllSucceed(found, on: controlLoop).whenComplete { [self] result in
+            let candidates = (try? result.get())?.flatMap { $0 } ?? []
+            pool.run { [self] in
+                let due = due(candidates, wallClock: wallClock)
+                let queue = CleanerQueue(due, workers: min(due.count, options.threads))
+                guard !due.isEmpty else { return endRound() }
+                for _ in 0..<queue.workers {
+                    pool.run { [self] in
+                        while !throttle.isStopping, let candidate = queue.next() {
+                            clean(candidate)
+                        }
+                        if queue.workerEnded() { endRound() }
+                    }
+                }
+            }
+        }
+    }
+
+    private func endRound() {
+        state.withLock { $0.isBusy = false }
+    }
+
+    /// What of `candidates` is to be done, the most urgent first.
+    private func due(
+        _ candidates: [CompactionCandidate], wallClock: Int64
+    ) -> [CompactionCandidate] {
+        let now = SystemClock.now
+        let waiting = state.withLock { $0.failures.filter { $0.value.retryAt > now } }
+        let present = Set(candidates.map(\.replica.id))
+        var due: [(candidate: CompactionCandidate, need: CompactionNeed)] = []
+        var needs: [TopicPartition: CompactionNeed] = [:]
+        for var candidate in candidates {
+            let id = candidate.replica.id
+            do throws(LogError) {
+                let need = try candidate.survey.need(by: candidate.policy, now: wallClock)
+                needs[id] = need
+                if !need.isDue(by: candidate.policy) { state.withLock { $0.failures[id] = nil } }
+                guard need.isDue(by: candidate.policy), waiting[id] == nil else { continue }
+                due.append((candidate, need))
+            } catch {
+                failed(candidate, error)
+            }
+        }
+        state.withLock { state in
+            state.status.needs = needs
+            state.failures = state.failures.filter { present.contains($0.key) }
+        }
+        due.sort { left, right in
+            if left.need.isOverdue != right.need.isOverdue { return left.need.isOverdue }
+            return left.need.dirtyRatio > right.need.dirtyRatio
+        }
+        return due.map(\.candidate)
+    }
+
+    // MARK: One log
+
+    private func clean(_ candidate: CompactionCandidate) {
+        let id = candidate.replica.id
+        let began = SystemClock.now
+        state.withLock { $0.status.running[id] = 0 }
+        defer { state.withLock { $0.status.running[id] = nil } }
+        do throws(LogError) {
+            let summary = try compact(candidate)
+            state.withLock { $0.failures[id] = nil }
+            guard let summary else { return }
+            let took = SystemClock.now - began
+            state.withLock { $0.status.ended(id, summary, took: took) }
+            log(summary, of: candidate.replica, took: took)
+        } catch {
+            failed(candidate, error)
+        }
+    }
+
+    /// Returns `nil` when there was nothing to do, or the log has changed too much meanwhile.
+    private func compact(
+        _ candidate: CompactionCandidate
+    ) throws(LogError) -> CompactionSummary? {
+        let replica = candidate.replica
+        var options = CompactionOptions(now: wallClock())
+        options.memory = self.options.dedupeBufferBytes / max(1, self.options.threads)
+        options.producerRetention = self.options.producerRetention
+        options.purgeLimit = candidate.purgeLimit
+        options.pace = { [self, id = replica.id] bytes, fraction throws(LogError) in
+            throttle.wait(for: bytes)
+            if throttle.isStopping { throw .closed }
+            state.withLock { state in
+                state.status.running[id] = fraction
+                state.progressedAt = SystemClock.now
+            }
+        }
+        var compaction = try LogCompaction(
+            candidate.survey, policy: candidate.policy, options: options)
+        guard try compaction.prepare() else { return nil }
+        while let segment = try compaction.next() {
+            let retired = onLoop(of: replica) { replica.install(segment) } ?? nil
+            // Also if it was of no use, which is undone then.
+            try segment.concludeSwap()
+            guard let retired else { return nil }
+            onLoop(of: replica) { replica.retention.delete(retired) }
+        }
+        guard try compaction.finish() else { return nil }
+        let (end, survey) = (compaction.endOffset, candidate.survey)
+        onLoop(of: replica) { replica.compacted(to: end, survey) }
+        return compaction.summary
+    }
+
+    /// What only the log's owner may do; the cleaner's thread waits for it.
+    ///
+    /// - Returns: `nil` when the event loop is gone.
+    @discardableResult
+    private func onLoop<Value: Sendable>(
+        of replica: Replica, _ body: @escaping @Sendable () -> Value
+    ) -> Value? {
+        try? replica.eventLoop.submit(body).wait()
+    }
+
+    private func failed(_ candidate: CompactionCandidate, _ error: LogError) {
+        guard !throttle.isStopping else { return }
+        let replica = candidate.replica
+        let survey = candidate.survey
+        guard onLoop(of: replica, { replica.compactionFailed(survey, error) }) == true else {
+            return
+        }
+        state.withLock { state in
+            let count = (state.failures[replica.id]?.count ?? 0) + 1
+            state.status.failedRuns += 1
+            let finding =
+                "\(replica.name) cannot be compacted, and grows: \(error); this is retried at least every five "
+                + "minutes, and `millrace log verify` checks the files of a stopped broker"
+            state.failures[replica.id] = (
+                finding, SystemClock.now + Self.retryBackoff.pause(after: count), count
+            )
+        }
+        logger.error(
+            "can't compact a log; retrying",
+            metadata: ["partition": "\(replica.name)", "error": "\(error)"])
+    }
+
+    private func log(_ summary: CompactionSummary, of replica: Replica, took: Duration) {
+        logger.info(
+            "compacted",
+            metadata: [
+                "partition": "\(replica.name)", "upTo": "\(summary.endOffset)",
+                "bytesBefore": "\(summary.bytesBefore)", "bytesAfter": "\(summary.bytesAfter)",
+                "segmentsBefore": "\(summary.segmentsBefore)",
+                "segmentsAfter": "\(summary.segmentsAfter)", "kept": "\(summary.keptRecords)",
+                "superseded": "\(summary.supersededRecords)",
+                "aborted": "\(summary.abortedRecords)",
+                "withoutKey": "\(summary.keylessRecords)",
+                "tombstonesRemoved": "\(summary.removedTombstones)",
+                "markersRemoved": "\(summary.removedMarkers)",
+                "milliseconds": "\(took.milliseconds)",
+            ])
+    }
+}
+
+extension LogCleaner.Options {
+    init(_ configuration: NodeConfiguration) {
+        isEnabled = configuration.cleanerEnabled
+        threads = configuration.cleanerThreads
+        backoff = configuration.cleanerBackoff
+        dedupeBufferBytes = configuration.cleanerDedupeBufferSize
+        maxBytesPerSecond = configuration.cleanerMaxBytesPerSecond
+        producerRetention = configuration.producerIDExpiration
+    }
+}

@@ -1,0 +1,94 @@
+import Essentials
+import Logging
+import Metadata
+package import NIOCore
+package import Storage
+import Synchronization
+
+/// Logs that were set aside, and that an operator wants to be used.
+extension ReplicaManager {
+    /// Puts a log that was set aside in the place of the one with which the replica of its name began
+    /// anew, and which has no records.
+    ///
+    /// For when nobody can tell whose the log was, and no other replica has the records.
+    package func useStray(named name: String) -> EventLoopFuture<Void> {
+        guard let (disk, stray) = disks.stray(named: name) else {
+            return refusal(.resourceNotFound, "there is no log '\(name)' that was set aside")
+        }
+        let folder = stray.folder
+        guard let replica = replica(topic: folder.topic, partition: folder.partition) else {
+            return refusal(
+                .unknownTopicOrPartition, "\(folder) is not assigned to broker \(options.nodeID)")
+        }
+        return replica.eventLoop.submit { [self] in
+            guard openings.begin() else {
+                throw Failure(.replicaNotAvailable, "broker \(options.nodeID) is stopping")
+            }
+            guard let empty = replica.giveUpEmptyLog() else {
+                openings.end()
+                throw Failure(
+                    .invalidRequest, "the replica of \(folder) has records, or is being opened")
+            }
+            onPool { [self] in
+                do throws(LogError) {
+                    try disks.replace(empty, in: folder, by: stray, of: replica.id.topic, on: disk)
+                } catch {
+                    logger.error(
+                        "can't use a log that was set aside",
+                        metadata: ["path": "\(name)", "error": "\(error)"])
+                }
+                openings.end()
+                // If the other log could not be put in its place, the old one is opened again.
+                controlLoop.execute { self.open(replica) }
+            }
+        }
+    }
+
+    private func refusal(_ code: ErrorCode, _ reason: String) -> EventLoopFuture<Void> {
+        controlLoop.makeFailedFuture(Failure(code, reason))
+    }
+}
+
+extension Replica {
+    /// Lets go of the log if it is damaged and has no records at all.
+    fileprivate func giveUpEmptyLog() -> OpenedLog? {
+        guard repair.corruptLog?.opened.log.byteCount == 0 else { return nil }
+        // What was known of this log says nothing about the one that replaces it.
+        reopener.forgetAbandonedLog()
+        return repair.takeCorruptLog()?.opened
+    }
+}
+
+extension MetadataImage {
+    /// Whether a stray log may belong to a partition that has no leader, and so must not be deleted (C19).
+    package func mayNeed(_ stray: StrayLog) -> Bool {
+        guard let topic = topic(named: stray.folder.topic), stray.topicID ?? topic.id == topic.id,
+            let state = partition(
+                TopicPartition(topic: topic.id, partition: stray.folder.partition))
+        else { return false }
+        return state.leader == nil
+    }
+}
+
+extension ReplicaDisks {
+    package func stray(named name: String) -> (disk: ReplicaDisk, stray: StrayLog)? {
+        let all = strays.withLock { $0 }
+        for (disk, strays) in zip(disks, all) where !disk.hasFailed {
+            if let stray = strays.first(where: { $0.name == name }) { return (disk, stray) }
+        }
+        return nil
+    }
+
+    /// Removes an empty log, and lets one that was set aside belong to the topic, so that it is the next
+    /// that is opened.
+    fileprivate func replace(
+        _ empty: OpenedLog, in folder: PartitionFolder, by stray: StrayLog, of topicID: TopicID,
+        on disk: ReplicaDisk
+    ) throws(LogError) {
+        try disk.directory.claim(stray, for: topicID)
+        noteOwner(of: stray, topicID, on: disk)
+        let leftover = try empty.disk.directory.deleteLog(empty.log)
+        forget(folder)
+        try empty.disk.directory.removeDeleted(leftover)
+    }
+}

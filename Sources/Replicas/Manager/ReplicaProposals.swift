@@ -1,0 +1,113 @@
+package import Controller
+package import Essentials
+import Logging
+import NIOCore
+package import Replication
+import Synchronization
+
+/// Takes the leaders' ISR proposals to the active controller.
+///
+/// One request is under way at a time; the next one carries all proposals that were made meanwhile.
+package final class ReplicaProposals: Sendable {
+    /// `ControllerPeer.alterPartition`.
+    package typealias Send =
+        @Sendable (AlterPartitionRequest) async throws -> [TopicPartition: ISRProposalOutcome]
+
+    private struct Waiting: Sendable {
+        var proposal: ISRProposal
+        var replica: Replica
+    }
+
+    private struct State {
+        var waiting: [Waiting] = []
+        var isSending = false
+    }
+
+    private let nodeID: NodeID
+    private let brokerEpoch: @Sendable () -> BrokerEpoch
+    private let send: Send
+    private let logger: Logger
+    // A lock, because replicas on any loop propose.
+    private let state = Mutex(State())
+
+    init(
+        nodeID: NodeID, brokerEpoch: @escaping @Sendable () -> BrokerEpoch, send: @escaping Send,
+        logger: Logger
+    ) {
+        self.nodeID = nodeID
+        self.brokerEpoch = brokerEpoch
+        self.send = send
+        self.logger = logger
+    }
+
+    func send(_ proposal: ISRProposal, of replica: Replica) {
+        logger.debug(
+            "proposing an ISR",
+            metadata: [
+                "partition": "\(replica.name)", "isr": "\(proposal.isr.map(\.id))",
+                "epoch": "\(proposal.leaderEpoch)",
+            ])
+        let isFirst = state.withLock { state in
+            state.waiting.append(Waiting(proposal: proposal, replica: replica))
+            defer { state.isSending = true }
+            return !state.isSending
+        }
+        guard isFirst else { return }
+        Task { await sendAll() }
+    }
+
+    private func sendAll() async {
+        while true {
+            let batch = state.withLock { state -> [Waiting] in
+                defer { state.waiting = [] }
+                if state.waiting.isEmpty { state.isSending = false }
+                return state.waiting
+            }
+            guard !batch.isEmpty else { return }
+            await send(batch)
+        }
+    }
+
+    private func send(_ batch: [Waiting]) async {
+        // One line for all: after a restart of a broker there are thousands.
+        logger.info(
+            "proposing ISRs",
+            metadata: [
+                "count": "\(batch.count)", "first": "\(batch[0].replica.name)",
+                "isr": "\(batch[0].proposal.isr.map(\.id))",
+            ])
+        let request = AlterPartitionRequest(
+            broker: nodeID, epoch: brokerEpoch(),
+            changes: batch.map { .init($0.proposal, of: $0.replica.id) })
+        let outcomes: [TopicPartition: ISRProposalOutcome]
+        var rest = ISRProposalOutcome.unknown
+        do {
+            outcomes = try await send(request)
+        } catch {
+            logger.info("ISR proposal failed", metadata: ["error": "\(error)"])
+            outcomes = [:]
+            // Any other failure leaves it open whether the controller has accepted the proposals.
+            if let error = error as? Failure, error.isUnprocessed || error.isConnectionRefused {
+                rest = .refused
+            }
+        }
+        for waiting in batch {
+            let outcome = outcomes[waiting.replica.id] ?? rest
+            waiting.replica.eventLoop.execute {
+                waiting.replica.proposalSettled(
+                    attempt: waiting.proposal.attempt, leaderEpoch: waiting.proposal.leaderEpoch,
+                    outcome)
+            }
+        }
+    }
+}
+
+extension AlterPartitionRequest.Change {
+    fileprivate init(_ proposal: ISRProposal, of id: TopicPartition) {
+        self.init(
+            id: id, leaderEpoch: proposal.leaderEpoch, partitionEpoch: proposal.partitionEpoch,
+            isr: proposal.isr.map {
+                AlterPartitionRequest.Member(broker: $0.id, epoch: $0.brokerEpoch)
+            })
+    }
+}

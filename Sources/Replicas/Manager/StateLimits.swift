@@ -1,0 +1,80 @@
+import Configuration
+package import Coordination
+package import Essentials
+import Metadata
+import NodeCore
+package import Synchronization
+package import Telemetry
+import Transactions
+
+/// A broker's limits on the state that clients create, shared by its coordinators and replicas (X5).
+package final class StateLimits: Sendable {
+    package typealias RefusalHandler = @Sendable (Failure, _ setting: String) -> Void
+
+    package let groups: StateQuota
+    package let shareGroups: StateQuota
+    package let transactionalIDs: StateQuota
+    /// The participants and offsets of open transactions.
+    package let openTransactions: StateQuota
+    let activeProducers: StateQuota
+    /// The producers that the logs of all replicas know, idle or not.
+    let knownProducers = Atomic<Int>(0)
+    /// Whether the metadata level allows coordinators to store owners.
+    package let storesOwners = Atomic<Bool>(false)
+    private let node: NodeConfiguration
+
+    init(_ node: NodeConfiguration, onRefusal: @escaping RefusalHandler) {
+        func quota(_ subject: String, _ setting: Setting<Int>, keepsReserve: Bool = false)
+            -> StateQuota
+        {
+            StateQuota(
+                subject, setting: setting.name, limit: StateQuota.Limit(bytes: node[setting]),
+                keepsReserve: keepsReserve
+            ) { onRefusal($0, setting.name) }
+        }
+        let all = Settings.all
+        self.node = node
+        groups = quota("groups", all.groupStateMaxBytes, keepsReserve: true)
+        shareGroups = quota("share groups", all.shareStateMaxBytes, keepsReserve: true)
+        transactionalIDs = quota("transactional ids", all.transactionStateMaxBytes)
+        openTransactions = quota("open transactions", all.transactionStateMaxBytes)
+        activeProducers = quota("active producer ids", all.producerStateMaxBytes)
+        update(MetadataImage())
+    }
+
+    /// Follows the metadata level, and the configs of the cluster and of this broker.
+    func update(_ image: MetadataImage) {
+        storesOwners.store(image.featureLevel >= MetadataFeatures.owners, ordering: .relaxed)
+        let settings = image.settings(of: .broker(node.nodeID), node: node)
+        func limit(_ bytes: Int) -> StateQuota.Limit {
+            StateQuota.Limit(
+                bytes: bytes, percentPerPrincipal: settings.maxPercentPerPrincipal,
+                restrictsAnonymous: node.authorization == .enforce)
+        }
+        groups.update(limit(settings.groupStateMaxBytes))
+        shareGroups.update(limit(settings.shareStateMaxBytes))
+        transactionalIDs.update(limit(settings.transactionStateMaxBytes))
+        openTransactions.update(limit(settings.transactionStateMaxBytes / 2))
+        activeProducers.update(limit(settings.producerStateMaxBytes))
+    }
+
+    /// Whether replicas are to forget idle producers before they expire.
+    var hasTooManyProducers: Bool {
+        knownProducers.load(ordering: .relaxed) * ActiveProducers.footprint
+            > activeProducers.limit.bytes
+    }
+
+    private var quotas: [StateQuota] {
+        [groups, shareGroups, transactionalIDs, openTransactions, activeProducers]
+    }
+
+    package var problems: [String] { quotas.compactMap(\.problem) }
+
+    package func measure(into samples: inout MetricSamples) {
+        for quota in quotas {
+            let labels: MetricSamples.Labels = [("kind", quota.subject)]
+            samples.add(NodeMetrics.clientState, quota.usedBytes, labels)
+            samples.add(NodeMetrics.clientStateLimit, quota.limit.bytes, labels)
+        }
+    }
+}

@@ -1,0 +1,65 @@
+package import NodeCore
+import Synchronization
+
+/// What clients have written and read of a topic on one event loop since the process was started.
+///
+/// Only that loop counts, so that no atomic exchange is needed; any thread may read.
+package final class TopicTraffic: Sendable {
+    private let received = Atomic<Int>(0)
+    private let sent = Atomic<Int>(0)
+    private let requests = Atomic<Int>(0)
+
+    func count(bytesIn: Int, bytesOut: Int) {
+        Self.add(bytesIn, to: received)
+        Self.add(bytesOut, to: sent)
+        Self.add(1, to: requests)
+    }
+
+    private static func add(_ count: Int, to counter: borrowing Atomic<Int>) {
+        counter.store(counter.load(ordering: .relaxed) &+ count, ordering: .relaxed)
+    }
+
+    var counts: Counts {
+        Counts(
+            received: received.load(ordering: .relaxed), sent: sent.load(ordering: .relaxed),
+            requests: requests.load(ordering: .relaxed))
+    }
+
+    package struct Counts: Sendable {
+        package var received = 0
+        package var sent = 0
+        package var requests = 0
+
+        package static func + (left: Counts, right: Counts) -> Counts {
+            Counts(
+                received: left.received + right.received, sent: left.sent + right.sent,
+                requests: left.requests + right.requests)
+        }
+    }
+}
+
+/// The traffic of all topics on one event loop.
+package final class TopicTraffics: Sendable {
+    package let names: MeasuredNames
+    // A lock, because whoever reads the metrics is on another thread; taken when a replica begins to be used.
+    private let topics = Mutex<[String: TopicTraffic]>([:])
+
+    init(_ names: MeasuredNames) {
+        self.names = names
+    }
+
+    func traffic(of topic: String) -> TopicTraffic {
+        let label = names.label(of: topic)
+        return topics.withLock { topics in
+            if let known = topics[label] { return known }
+            let new = TopicTraffic()
+            topics[label] = new
+            return new
+        }
+    }
+
+    /// By label.
+    package var counts: [String: TopicTraffic.Counts] { topics.withLock { $0.mapValues(\.counts) } }
+
+    func forget(_ topic: String) { topics.withLock { _ = $0.removeValue(forKey: topic) } }
+}

@@ -1,0 +1,242 @@
+package import Essentials
+import Logging
+import NIOCore
+import Replication
+import Storage
+
+/// Repairs a corrupt log by truncating it and fetching the removed records from the leader.
+///
+/// The replica leaves service at once, and a storage thread verifies the whole log. `DamageRepair` decides when the log
+/// may be truncated, usually after a probe: a fetch that shows that the leader has the records. A leader stays in service
+/// while no other replica could replace it, because it may have the last copy; see `BadRecords`.
+package struct CorruptionRepair: ReplicaComponent {
+    struct State {
+        fileprivate var badRecords = BadRecords()
+    }
+
+    let replica: Replica
+
+    /// The corrupt log, while it waits for its repair and no storage thread holds it.
+    var corruptLog: DamagedLog? {
+        if case .damaged(let corrupt, _, _)? = replica.outage?.place { corrupt } else { nil }
+    }
+
+    /// The error for a read at `offset` of a log that stays in service; `nil` if that record is not known to be corrupt.
+    package func failure(at offset: Offset) -> Failure? {
+        replica.repairState.badRecords.error(at: offset, of: replica)
+    }
+
+    // MARK: Detection
+
+    /// Leaves service and verifies the log, unless no other replica could serve the partition.
+    ///
+    /// - Parameter offset: the record that could not be read, if known.
+    func foundCorruption(_ reason: String, readingAt offset: Offset? = nil) {
+        eventLoop.preconditionInEventLoop()
+        guard let log else { return }
+        guard replica.isLastHolder else { return verifyLog(reason, isCorrupt: true) }
+        if replica.repairState.badRecords.reason == nil {
+            environment.logger.error(
+                "records can't be read, and no other replica could serve: the rest stays readable",
+                metadata: ["partition": "\(name)", "reason": "\(reason)"])
+        }
+        replica.repairState.badRecords.reason = reason
+        guard let offset, replica.repairState.badRecords.beginSearch(at: offset) else { return }
+        let search = log.searchBehind(offset)
+        environment.onPool {
+            let range = search().map { offset..<max($0, offset + 1) }
+            eventLoop.execute { replica.repairState.badRecords.add(range) }
+        }
+    }
+
+    /// Starts a postponed repair if another replica can serve the partition now.
+    func assignmentChanged() {
+        guard let reason = replica.repairState.badRecords.reason, !replica.isLastHolder else {
+            return
+        }
+        foundCorruption(reason)
+    }
+
+    /// Leaves service, and reads the whole log to find out what must be fetched again.
+    ///
+    /// - Parameter isCorrupt: false after I/O errors alone (S15).
+    func verifyLog(_ reason: String, isCorrupt: Bool) {
+        guard let opened = replica.inService, let manager = replica.manager,
+            manager.openings.begin()
+        else { return }
+        replica.repairState.badRecords = BadRecords()
+        replica.leaveService(reason, .away(.found))
+        manager.examine(replica, opened, isCorrupt: isCorrupt)
+    }
+
+    /// Treats the records of epochs after `epoch`, in which no broker has led, as corrupt.
+    ///
+    /// Every leader's epoch was in the metadata before it appended, and this broker caught up with the metadata before
+    /// it opened any log. So such an epoch is bit rot in a batch header.
+    func foundUnknownEpoch(after epoch: LeaderEpoch) {
+        guard let opened = replica.inService, let manager = replica.manager,
+            manager.openings.begin()
+        else { return }
+        let end = opened.log.endOffset(for: epoch).endOffset
+        replica.leaveService("\(LogError.damaged(at: end))", .away(.found))
+        // This writes the corruption marker; without it, the next start would accept the epoch.
+        manager.examine(replica, opened, damagedFrom: end)
+    }
+
+    // MARK: Repair
+
+    /// Takes a log that a storage thread has opened or verified, and found corrupt.
+    func receive(_ corrupt: DamagedLog, highWatermark: Offset) {
+        replica.restore(highWatermark: highWatermark)
+        switch replica.phase {
+        case .offline(let outage) where outage.isDamaged:
+            replica.updateOutage(.damaged(corrupt, isKnown: outage.damage == .known, question: nil))
+        case .opening, .paused, .offline:
+            replica.leaveService(
+                "\(LogError.damaged(at: corrupt.offset))",
+                .damaged(corrupt, isKnown: false, question: nil))
+        case .open, .closed:
+            return invariant(false, "\(name) was given a damaged log while it was \(replica.phase)")
+        }
+        advance()
+    }
+
+    /// Continues the repair after the controller has acknowledged the report of corruption.
+    func reportAcknowledged() {
+        guard var outage = replica.outage else { return }
+        outage.damageIsKnown()
+        replica.updateOutage(outage.place)
+        advance()
+    }
+
+    /// Takes the next step of the repair, if there is one: probes the leader, or truncates the log.
+    func advance() {
+        guard let outage = replica.outage,
+            case .damaged(let corrupt, let isKnown, let probe) = outage.place
+        else { return }
+        guard !corrupt.opened.disk.hasFailed else {
+            return replica.reopener.abandon(corrupt.opened, outage.reason)
+        }
+        guard let assignment else { return cancelProbe() }
+        if let error = corrupt.readError, assignment.leader == nil {
+            return replica.reopener.reopenUnreadableLog(after: error)
+        }
+        // P3: nothing is truncated while the controller counts this replica in the ISR or ELR.
+        let repair = DamageRepair(
+            local: environment.nodeID, assignment: assignment, isKnown: isKnown,
+            removesNothing: corrupt.endsThere)
+        if corrupt.lacksOnlyUnsynced, repair.isOnlyCandidate {
+            // As after a power loss: the flush policy has accepted this loss, and no replica has more.
+            return truncate(corrupt, refetchingFrom: environment.nodeID)
+        }
+        switch repair.verdict {
+        case .keep:
+            cancelProbe()
+        case .cut(let leader):
+            truncate(corrupt, refetchingFrom: leader)
+        case .ask(let leader):
+            let epoch = assignment.leaderEpoch
+            if let probe, probe.leader == leader, probe.position.leaderEpoch == epoch { return }
+            cancelProbe()
+            let log = corrupt.opened.log
+            let position = PartitionFollower.Position(
+                ofLogCutAt: corrupt.offset, lastEpoch: log.epoch(before: corrupt.offset),
+                logStartOffset: log.logStartOffset, leaderEpoch: epoch)
+            update { _, probe in probe = RepairQuestion(leader: leader, position: position) }
+            environment.fetchers.follow(replica, leader: leader, position: position)
+        }
+    }
+
+    func cancelProbe() {
+        guard case .damaged(_, _, let probe?)? = replica.outage?.place else { return }
+        update { _, probe in probe = nil }
+        environment.fetchers.unfollow(
+            replica.id, leader: probe.leader, leaderEpoch: probe.position.leaderEpoch)
+    }
+
+    /// Handles the leader's response to the probe; `RepairAnswer` decides what it means.
+    func probeCompleted(_ delivery: FollowerDelivery) -> FollowerReceipt {
+        // P9: a response counts only for the position and epoch that were requested.
+        guard case .damaged(let corrupt, _, let probe?)? = replica.outage?.place,
+            delivery.asked == probe.position, delivery.leaderEpoch == probe.position.leaderEpoch
+        else { return .ignored }
+        let log = corrupt.opened.log
+        let content: RepairAnswer.Content =
+            switch delivery.content {
+            case .batches(let bytes): .served(hasRecords: bytes.readableBytes > 0)
+            case .purged: .served(hasRecords: true)
+            case .diverging(let end):
+                .diverging(commonEnd: min(end.endOffset, log.endOffset(for: end.epoch).endOffset))
+            case .failed(.offsetOutOfRange): .outOfRange
+            case .failed: .failed
+            }
+        let decision = RepairAnswer(
+            content, damage: corrupt.offset, logStartOffset: log.logStartOffset,
+            highWatermark: replica.highWatermark, leadersHighWatermark: delivery.highWatermark,
+            leadersLogStart: delivery.logStartOffset)
+        switch decision {
+        case .cut:
+            truncate(corrupt, refetchingFrom: probe.leader)
+            return .ignored
+        case .askFrom(let end):
+            update { corrupt, _ in corrupt.offset = end }
+            cancelProbe()
+            advance()
+            return .ignored
+        case .keep:
+            if !probe.isRefused {
+                update { _, probe in probe?.isRefused = true }
+                environment.logger.warning(
+                    "the leader does not show that it has what is damaged here, which is kept",
+                    metadata: ["partition": "\(name)", "leader": "\(probe.leader)"])
+            }
+            return .failed
+        }
+    }
+
+    /// Hands the corrupt log over for a storage thread to truncate, close or replace.
+    func takeCorruptLog() -> DamagedLog? {
+        cancelProbe()
+        guard let outage = replica.outage, let corruptLog else { return nil }
+        replica.updateOutage(.away(outage.damage))
+        return corruptLog
+    }
+
+    private func truncate(_ corrupt: DamagedLog, refetchingFrom leader: NodeID) {
+        guard let manager = replica.manager, manager.openings.begin() else { return }
+        guard takeCorruptLog() != nil else { return manager.openings.end() }
+        environment.logger.info(
+            "cutting off what is damaged, to fetch it again",
+            metadata: ["partition": "\(name)", "from": "\(corrupt.offset)", "leader": "\(leader)"])
+        manager.repair(replica, corrupt)
+    }
+
+    private func update(_ change: (inout DamagedLog, inout RepairQuestion?) -> Void) {
+        guard case .damaged(var corrupt, let isKnown, var probe)? = replica.outage?.place else {
+            return
+        }
+        change(&corrupt, &probe)
+        replica.updateOutage(.damaged(corrupt, isKnown: isKnown, question: probe))
+    }
+}
+
+/// The fetch that checks, before a corrupt log is truncated, that the leader has the records.
+struct RepairQuestion {
+    var leader: NodeID
+    /// The position that the follower would have after the truncation.
+    var position: PartitionFollower.Position
+    /// Whether the leader has responded without showing that it has the records.
+    var isRefused = false
+}
+
+/// A log that accepts no appends, and is valid only below `offset`.
+struct DamagedLog: Sendable {
+    var opened: OpenedLog
+    var offset: Offset
+    /// Whether the records from `offset` on are missing entirely, so that a truncation removes nothing.
+    var endsThere = false
+    /// The failed read at `offset`, if no corruption was found below it.
+    var readError: LogError?
+    /// Whether the only missing records were committed without a sync, and lost by a failed sync.
+    var lacksOnlyUnsynced = false
+}

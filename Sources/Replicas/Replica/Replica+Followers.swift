@@ -1,0 +1,261 @@
+import Essentials
+import Logging
+import NIOCore
+import Records
+import Replication
+import Storage
+
+/// What a leader answers one follower for one partition.
+package struct FollowerAnswer: Sendable {
+    enum Content: Sendable {
+        case batches(ByteBuffer)
+        case diverging(EpochEnd)
+        /// The follower has missed tombstones or markers that are purged, and must copy the whole log again.
+        case purged
+        case failed(ErrorCode)
+
+        /// The records' bytes.
+        var byteCount: Int {
+            if case .batches(let bytes) = self { bytes.readableBytes } else { 0 }
+        }
+
+        /// Whether there is nothing but a newer high watermark or log start.
+        var isEmpty: Bool {
+            if case .batches(let bytes) = self { bytes.readableBytes == 0 } else { false }
+        }
+    }
+
+    var id: TopicPartition
+    var leaderEpoch: LeaderEpoch
+    var fetchOffset: Offset
+    var highWatermark: Offset
+    var logStartOffset: Offset
+    var hasMore: Bool
+    var content: Content
+    /// What the follower had asked; see `FollowerWord`.
+    var question: UInt64 = 0
+
+    static func failure(_ id: TopicPartition, _ fetch: FollowerFetch, _ code: ErrorCode) -> Self {
+        FollowerAnswer(
+            id: id, leaderEpoch: fetch.leaderEpoch, fetchOffset: fetch.position,
+            highWatermark: 0, logStartOffset: 0, hasMore: false, content: .failed(code))
+    }
+}
+
+extension Replica {
+    /// Takes note of what a follower says of itself; an answer only if it can't simply be served.
+    func followerFetched(_ fetch: FollowerFetch) -> FollowerAnswer? {
+        eventLoop.preconditionInEventLoop()
+        guard let log, let leader else {
+            return .failure(
+                id, fetch, offlineReason == nil ? .notLeaderOrFollower : .kafkaStorageError)
+        }
+        var verdict = FetchVerdict.serve
+        withLeader { core in
+            let (judged, effects) = core.fetched(
+                fetch,
+                epochEnd: { epoch in
+                    let end = log.endOffset(for: epoch)
+                    return EpochEnd(epoch: end.epoch, endOffset: end.endOffset)
+                }, now: shard.now)
+            verdict = judged
+            return effects
+        }
+        if !leader.deletions.isEmpty { retention.confirmDeletions() }
+        switch verdict {
+        case .serve:
+            leader.purges.fetched(fetch, purgeableEnd: leader.purgeableEnd, now: shard.now)
+            return nil
+        case .diverging(let end):
+            var answer = FollowerAnswer.failure(id, fetch, .offsetOutOfRange)
+            answer.content = .diverging(end)
+            return answer
+        case .refused(let refusal):
+            let code: ErrorCode =
+                switch refusal {
+                case .fencedLeaderEpoch: .fencedLeaderEpoch
+                case .unknownLeaderEpoch: .unknownLeaderEpoch
+                case .notAReplica: .unknownTopicOrPartition
+                case .staleBrokerEpoch: .staleBrokerEpoch
+                // Kafka has no code for this; the follower tries again as with any other.
+                case .unknownBrokerEpoch: .replicaNotAvailable
+                case .offsetOutOfRange: .offsetOutOfRange
+                }
+            var answer = FollowerAnswer.failure(id, fetch, code)
+            answer.logStartOffset = log.logStartOffset
+            return answer
+        }
+    }
+
+    /// What there is for a follower that waits; `nil` while there is nothing.
+    func news(for follower: FollowedPartition, maxBytes: Int) -> FollowerAnswer? {
+        let fetch = follower.fetch
+        guard let log, let leader, leader.follower(follower.follower) === follower else {
+            return .failure(id, fetch, .notLeaderOrFollower)
+        }
+        // What it told counts no longer, and it does not know: it is to tell it again.
+        guard leader.core.hasHeard(of: follower.follower) else {
+            return .failure(id, fetch, .replicaNotAvailable)
+        }
+        guard leader.core.hasNews(for: fetch) else { return nil }
+        var answer = FollowerAnswer(
+            id: id, leaderEpoch: leader.leaderEpoch, fetchOffset: fetch.position,
+            highWatermark: leader.highWatermark, logStartOffset: log.logStartOffset,
+            hasMore: false, content: .batches(ByteBuffer()))
+        guard log.logEndOffset > fetch.position else { return answer }
+        guard repair.failure(at: fetch.position) == nil else {
+            return .failure(id, fetch, .kafkaStorageError)
+        }
+        do throws(LogError) {
+            guard let batches = try batches(for: fetch, of: leader, from: log, maxBytes: maxBytes)
+            else {
+                // The read from the disk answers later; the high watermark need not wait for it.
+                return leader.highWatermark > fetch.highWatermark ? answer : nil
+            }
+            guard mayContinue(fetch, with: batches, from: leader) else {
+                answer.content = .purged
+                return answer
+            }
+            answer.hasMore = batches.end < log.logEndOffset
+            answer.content = .batches(batches.bytes)
+            try checkRepeated(fetch, batches.bytes, by: leader)
+        } catch {
+            storageFailed(error, readingAt: fetch.position)
+            environment.logger.debug(
+                "can't read for a follower",
+                metadata: ["partition": "\(name)", "error": "\(error)"])
+            var failure = FollowerAnswer.failure(id, fetch, error.code)
+            // Where to start anew, should the offset be out of range.
+            failure.logStartOffset = log.logStartOffset
+            return failure
+        }
+        return answer
+    }
+
+    /// P24: a follower passes a purged tombstone or marker only if its log cannot hold what that one hid.
+    private func mayContinue(
+        _ fetch: FollowerFetch, with batches: ReadBatches, from leader: LeadingReplica
+    ) -> Bool {
+        // A corrupt replica, which asks without a high watermark, appends nothing before it has asked again.
+        guard fetch.position < leader.purgeableEnd, fetch.highWatermark >= 0,
+            !BrokenRule.servePastPurge.isBroken
+        else { return true }
+        return leader.purges.admit(fetch.follower, upTo: batches.end) {
+            var index = batches.bytes.readerIndex
+            while index < batches.bytes.writerIndex,
+                let header = try? RecordBatchHeader(batches.bytes, at: index)
+            {
+                if header.isPurged { return true }
+                index += header.totalSize
+            }
+            return false
+        }
+    }
+
+    /// Verifies batches that are sent to a follower for the second time, because it may have rejected them.
+    ///
+    /// - Throws: if a batch is corrupt.
+    private func checkRepeated(
+        _ fetch: FollowerFetch, _ bytes: ByteBuffer, by leader: LeadingReplica
+    ) throws(LogError) {
+        guard bytes.readableBytes > 0 else { return }
+        let last = leader.served.updateValue(fetch.position, forKey: fetch.follower)
+        guard last == fetch.position else { return }
+        let flaw = bytes.withUnsafeReadableBytes { bytes -> RecordError? in
+            var rest = bytes[...]
+            do throws(RecordError) {
+                while !rest.isEmpty {
+                    let start = UnsafeRawBufferPointer(rebasing: rest)
+                    let header = try RecordBatchHeader(parsing: start)
+                    guard header.totalSize <= start.count else { break }
+                    try header.checkCRC(
+                        UnsafeRawBufferPointer(rebasing: start[..<header.totalSize]))
+                    rest = rest.dropFirst(header.totalSize)
+                }
+                return nil
+            } catch {
+                return error
+            }
+        }
+        guard let flaw else { return }
+        throw .corruptBatch(segment: "\(name) from offset \(fetch.position)", position: 0, flaw)
+    }
+
+    /// Returns the batches at the follower's position; `nil` while they have to be read from the disk.
+    private func batches(
+        for fetch: FollowerFetch, of leader: LeadingReplica, from log: Log, maxBytes: Int
+    ) throws(LogError) -> ReadBatches? {
+        let earlier = leader.followerReads[fetch.follower]
+        let suspended = earlier?.position == fetch.position ? earlier?.suspended : nil
+        if suspended?.isReady == false { return nil }
+        forgetRead(for: fetch.follower, of: leader)
+        let step: LogRead<ReadBatches>
+        if let resumed = try suspended?.resume(on: self) {
+            step = resumed
+        } else {
+            step = try log.readCached(
+                from: fetch.position, below: log.logEndOffset,
+                maxBytes: min(maxBytes, FollowerRead.maxBytes))
+        }
+        if case .found(let batches) = step { return batches ?? ReadBatches(end: fetch.position) }
+        suspend(step, for: fetch, of: leader)
+        return nil
+    }
+
+    private func suspend(
+        _ step: LogRead<ReadBatches>, for fetch: FollowerFetch, of leader: LeadingReplica
+    ) {
+        let follower = fetch.follower
+        guard let opened = inService else { return }
+        let read = FollowerRead(
+            follower: follower, position: fetch.position, disk: opened.disk,
+            isCopy: leader.core.isCopying(follower))
+        guard shard.begin(read) else {
+            if let waiting = leader.follower(follower) { shard.awaitTurn(of: read, for: waiting) }
+            return
+        }
+        leader.followerReads[follower] = read
+        read.suspended = SuspendedRead(step, from: opened, of: self, queue: ObjectIdentifier(self))
+        { _ in
+            leader.follower(follower)?.newsArrived()
+            // The follower may never ask for it again.
+            self.eventLoop.scheduleTask(in: FollowerRead.keptFor) {
+                if leader.followerReads[follower] === read {
+                    self.forgetRead(for: follower, of: leader)
+                }
+            }
+        }
+    }
+
+    func forgetRead(for follower: NodeID, of leader: LeadingReplica) {
+        guard let read = leader.followerReads.removeValue(forKey: follower) else { return }
+        read.suspended?.cancel()
+        shard.end(read)
+    }
+}
+
+/// A disk read for a follower, which is kept until the follower can take its result.
+///
+/// `@unchecked Sendable`: used on the replica's event loop only.
+final class FollowerRead: @unchecked Sendable {
+    let follower: NodeID
+    let position: Offset
+    let disk: ReplicaDisk
+    /// Whether it is for a replica that is being added.
+    let isCopy: Bool
+    var suspended: SuspendedRead<ReadBatches>?
+
+    /// The most that is read of one partition at once.
+    static let maxBytes = 4 << 20
+    /// How many of a follower's there may be on one event loop from one disk, which bounds the memory they
+    /// take up; and as many again for replicas that are being added.
+    static let limit = 2
+    static let keptFor = TimeAmount.seconds(10)
+
+    init(follower: NodeID, position: Offset, disk: ReplicaDisk, isCopy: Bool) {
+        self.follower = follower
+        self.position = position
+        self.disk = disk
+        self.isCopy = isCopy
+    }
+}

@@ -1,0 +1,318 @@
+import Configuration
+import Controller
+package import Essentials
+import Logging
+package import NIOCore
+import Replication
+package import Storage
+
+/// One partition's replica on this broker: its log, and the core that leads or follows.
+///
+/// This file holds every change of `phase`. Metadata, storage threads and the controller cause those changes through
+/// `handle`. State that lasts for one leader epoch is in `LeadingReplica` or `FollowingReplica`, and all other state
+/// is private to a `ReplicaComponent`.
+package final class Replica: @unchecked Sendable {
+    // Sendable: the constants are, and `manager` is never reassigned; the rest is used on `eventLoop` only.
+
+    package let id: TopicPartition
+    package let topic: String
+    package let eventLoop: any EventLoop
+    package let shard: ReplicaShard
+    package let environment: ReplicaEnvironment
+    /// The settings when the replica was created; unlike `settings`, readable from any thread.
+    let initialSettings: ReplicaSettings
+    /// The owner of this replica; `nil` only after the broker has shut down.
+    private(set) weak var manager: ReplicaManager?
+
+    private(set) var phase = ReplicaPhase.opening
+    /// The partition's state in the latest metadata.
+    private(set) var assignment: PartitionAssignment?
+    package private(set) var settings: ReplicaSettings
+    /// The coordinators in this broker that consume the partition.
+    private(set) var listeners: [any PartitionListener] = []
+    /// The high watermark while the replica neither leads nor follows.
+    private var savedHighWatermark: Offset = 0
+    private var lastCheckpoint: LogCheckpoint?
+
+    // The state of the components, which is opaque outside their files.
+    var readers = WaitingReaders()
+    var appendState = AppendQueue.State()
+    var flushState = ReplicaFlusher.State()
+    var retentionState = LogRetention.State()
+    var repairState = CorruptionRepair.State()
+    var reopenState = LogReopener.State()
+    var producerState: ProducerTracker.State
+    var trafficState = ReplicaTraffic.State()
+    var timerState = ReplicaTimer.State()
+
+    init(
+        id: TopicPartition, topic: String, shard: ReplicaShard, manager: ReplicaManager,
+        settings: ReplicaSettings
+    ) {
+        self.id = id
+        self.topic = topic
+        self.shard = shard
+        self.manager = manager
+        self.settings = settings
+        initialSettings = settings
+        environment = manager.environment
+        eventLoop = shard.eventLoop
+        producerState = ProducerTracker.State(limits: manager.environment.limits)
+    }
+
+    package var folder: PartitionFolder { PartitionFolder(topic: topic, partition: id.partition) }
+
+    /// `topic-partition`, which is also the name of its folder.
+    package var name: String { folder.name }
+
+    // MARK: High watermark
+
+    /// The end, exclusive, of what this replica knows to be committed.
+    ///
+    /// It reads the role's core, so it must not be used inside a step of that core.
+    package var highWatermark: Offset {
+        switch phase.role {
+        case .leading(let leader): leader.highWatermark
+        case .following(let follower): follower.highWatermark
+        case .idle, .aheadOfMetadata: savedHighWatermark
+        }
+    }
+
+    /// Sets the high watermark that came with a log; a leader or follower keeps its own.
+    func restore(highWatermark: Offset) {
+        savedHighWatermark = highWatermark
+    }
+
+    /// Applies a new log start offset, which P18 keeps at or below the high watermark.
+    func logStartAdvanced(to start: Offset) {
+        savedHighWatermark = max(savedHighWatermark, start)
+        leader?.startMoved(to: start)
+        follower?.core.startMoved(to: start)
+    }
+
+    /// Returns the log's checkpoint if it has changed since the last call.
+    func takeCheckpoint() -> LogCheckpoint? {
+        // Producers are expired here because this is also called for idle replicas.
+        producers.expire(now: shard.now)
+        let checkpoint = log?.checkpoint(highWatermark: highWatermark)
+        guard checkpoint != lastCheckpoint else { return nil }
+        lastCheckpoint = checkpoint
+        return checkpoint
+    }
+
+    // MARK: Entering service
+
+    private func enter(_ next: ReplicaPhase) {
+        // The high watermark outlives the role that may end here.
+        savedHighWatermark = highWatermark
+        phase = next
+    }
+
+    /// Replaces the role of a replica whose log is in service; the caller ends the previous role.
+    func setRole(_ role: ReplicaRole) {
+        guard let inService else {
+            return invariant(false, "\(name) was given a role while it was \(phase)")
+        }
+        enter(.open(inService, role))
+    }
+
+    /// Takes a log from a storage thread, and applies the latest assignment.
+    func open(_ opened: OpenedLog, highWatermark: Offset) {
+        let log = opened.log
+        let wasOffline: Bool
+        switch phase {
+        case .paused(let role, let before) where !opened.disk.hasFailed:
+            if let end = role.logEndOffset, end != log.logEndOffset {
+                // The disk did not return what was written to it.
+                let corrupt = DamagedLog(opened: opened, offset: min(end, log.logEndOffset))
+                return repair.receive(corrupt, highWatermark: self.highWatermark)
+            }
+            enter(.open(opened, role))
+            return resume(role, with: log, assignedBefore: before)
+        case .opening, .paused: wasOffline = false
+        case .offline: wasOffline = true
+        case .open, .closed:
+            return invariant(false, "\(name) was given a log while it was \(phase)")
+        }
+        if let failure = opened.disk.directory.health.failure {
+            // The directory failed while a storage thread had the log, so this replica missed that event.
+            reopener.resetBackoff()
+            return reopener.abandon(opened, "\(failure)")
+        }
+        reopener.logEnteredService()
+        // The settings may have changed while the log was being opened.
+        settings.apply(to: &log.config)
+        producers.logOpened(log)
+        flusher.logOpened(log)
+        enter(.open(opened, .idle))
+        savedHighWatermark = max(min(highWatermark, log.logEndOffset), log.logStartOffset)
+        if wasOffline {
+            environment.logger.info("replica online again", metadata: ["partition": "\(name)"])
+            environment.reports.report(id, .online)
+        } else {
+            correctStanding()
+        }
+        if let assignment { take(assignment) }
+    }
+
+    // MARK: Leaving service
+
+    enum Pause: Sendable {
+        case paused(OpenedLog, highWatermark: Offset)
+        /// Another operation is using the log; try again soon.
+        case busy
+        /// No log is in service.
+        case gone
+    }
+
+    /// Lends the log to a storage thread, which returns it, or a copy, through `ReplicaManager.opened`.
+    ///
+    /// The replica keeps its role. New writes and fetches get retriable errors, and waiting ones keep waiting.
+    func pause() -> Pause {
+        eventLoop.preconditionInEventLoop()
+        switch phase {
+        case .paused:
+            return .busy
+        case .opening, .offline, .closed:
+            return .gone
+        case .open(let opened, let role):
+            guard !retention.isBusy else { return .busy }
+            guard let manager, manager.openings.begin() else { return .gone }
+            enter(.paused(role, assignedBefore: assignment))
+            return .paused(opened, highWatermark: highWatermark)
+        }
+    }
+
+    /// Stops using a log that is no longer reliable.
+    func goOffline(_ reason: String) {
+        eventLoop.preconditionInEventLoop()
+        switch phase {
+        case .open(let opened, _) where opened.disk.hasFailed: reopener.abandon(opened, reason)
+        case .open(let opened, _): leaveService(reason, .here(opened, .none))
+        // The replica recovers when the storage thread returns the log.
+        case .opening, .paused: leaveService(reason, .away(.none))
+        case .offline, .closed: break
+        }
+    }
+
+    func failedToOpen(_ reason: String) {
+        guard let outage else { return leaveService(reason, .unopened(.none)) }
+        updateOutage(.unopened(outage.damage))
+    }
+
+    /// Takes this replica out of service and reports that to the controller.
+    func leaveService(_ reason: String, _ place: ReplicaOutage.Place) {
+        eventLoop.preconditionInEventLoop()
+        let role = phase.role
+        enter(.offline(ReplicaOutage(reason: reason, place: place)))
+        environment.logger.error(
+            "replica offline: its log can't be used",
+            metadata: ["partition": "\(name)", "reason": "\(reason)"])
+        end(role)
+        reportOutage()
+    }
+
+    /// Records where the log of an offline replica is now.
+    func updateOutage(_ place: ReplicaOutage.Place) {
+        guard let outage else { return }
+        enter(.offline(ReplicaOutage(reason: outage.reason, place: place)))
+    }
+
+    private func reportOutage() {
+        guard let outage else { return }
+        environment.reports.report(id, outage.isDamaged ? .damaged : .offline)
+    }
+
+    /// Ends all service, and returns what the caller must close or delete.
+    func close(isRemoved: Bool) -> ClosedReplica {
+        eventLoop.preconditionInEventLoop()
+        let role = phase.role
+        let rest: ClosedReplica
+        environment.unreadableLogs.set(nil, for: name)
+        switch phase {
+        case .closed(let wasRemoved):
+            enter(.closed(isRemoved: wasRemoved || isRemoved))
+            return .nothing
+        case .opening, .paused:
+            rest = .nothing
+        case .open(let opened, _):
+            rest = .log(opened)
+        case .offline(let outage):
+            repair.cancelProbe()
+            rest =
+                switch outage.place {
+                case .here(let opened, _): .log(opened)
+                case .damaged(let damaged, _, _): .log(damaged.opened)
+                case .unopened: .unopened
+                case .away: .nothing
+                }
+        }
+        enter(.closed(isRemoved: isRemoved))
+        end(role)
+        producers.close()
+        shard.remove(self)
+        if isRemoved {
+            for listener in listeners { listener.removed() }
+        }
+        listeners = []
+        return rest
+    }
+
+    // MARK: Metadata
+
+    /// Applies the latest metadata of the partition and its topic.
+    func assign(_ newAssignment: PartitionAssignment, settings: ReplicaSettings) {
+        guard !isClosed else { return }
+        let startsRequiringFlush =
+            settings.flushPolicy == .commit && self.settings.flushPolicy != .commit
+        flusher.willApply(settings)
+        self.settings = settings
+        let old = assignment
+        assignment = newAssignment
+        if old?.leader != newAssignment.leader { producers.leaderChanged() }
+        switch phase {
+        case .open(let opened, let role):
+            settings.apply(to: &opened.log.config)
+            correctStanding()
+            if old?.leaderEpoch != newAssignment.leaderEpoch || old?.leader != newAssignment.leader
+            {
+                take(newAssignment)
+            } else {
+                switch role {
+                case .idle, .aheadOfMetadata: break
+                case .leading:
+                    standingChanged()
+                    apply(newAssignment)
+                case .following: tellWhetherCopying()
+                }
+                if startsRequiringFlush { flushAndReport() }
+            }
+        case .offline(let outage):
+            // The controller may have missed the report, for example during a controller failover.
+            let local = environment.nodeID
+            if newAssignment.leader == local || newAssignment.isr.contains(local)
+                || (outage.isDamaged && newAssignment.leader != nil
+                    && newAssignment.eligibleLeaderReplicas.contains(local))
+                || !newAssignment.offlineReplicas.contains(local)
+            {
+                reportOutage()
+            }
+            repair.advance()
+        case .opening, .paused, .closed:
+            break
+        }
+        repair.assignmentChanged()
+    }
+
+    /// Subscribes `listener` to this partition; it starts at once if this broker leads.
+    func add(_ listener: any PartitionListener) {
+        eventLoop.preconditionInEventLoop()
+        if case .closed(let isRemoved) = phase {
+            // A broker that is only shutting down keeps its partitions.
+            if isRemoved { listener.removed() }
+            return
+        }
+        listeners.append(listener)
+        feedListeners()
+    }
+}

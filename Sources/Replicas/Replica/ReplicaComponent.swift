@@ -1,0 +1,37 @@
+import Essentials
+import NIOCore
+import Replication
+import Storage
+
+/// One responsibility of a `Replica`, with state that only the component's own file can access.
+///
+/// A component is a handle that is created on each use. Its `State` is stored inline in the replica, so:
+/// - it costs no allocation and forms no reference cycle;
+/// - a callback that captures the component keeps the replica alive;
+/// - its methods are not `mutating`, and callbacks may reenter them.
+///
+/// Components are used on the replica's event loop only.
+protocol ReplicaComponent: Sendable {
+    var replica: Replica { get }
+}
+
+extension ReplicaComponent {
+    var name: String { replica.name }
+    var eventLoop: any EventLoop { replica.eventLoop }
+    var shard: ReplicaShard { replica.shard }
+    var environment: ReplicaEnvironment { replica.environment }
+    var assignment: PartitionAssignment? { replica.assignment }
+    var log: Log? { replica.log }
+    var leader: LeadingReplica? { replica.leader }
+}
+
+extension Replica {
+    var appends: AppendQueue { AppendQueue(replica: self) }
+    var flusher: ReplicaFlusher { ReplicaFlusher(replica: self) }
+    package var retention: LogRetention { LogRetention(replica: self) }
+    package var repair: CorruptionRepair { CorruptionRepair(replica: self) }
+    var reopener: LogReopener { LogReopener(replica: self) }
+    package var producers: ProducerTracker { ProducerTracker(replica: self) }
+    package var traffic: ReplicaTraffic { ReplicaTraffic(replica: self) }
+    var timer: ReplicaTimer { ReplicaTimer(replica: self) }
+}

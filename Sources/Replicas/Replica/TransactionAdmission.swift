@@ -1,0 +1,43 @@
+package import Essentials
+package import Transactions
+
+/// Keeps the writes of a transaction waiting, in their order, until its coordinator has confirmed it (T9).
+///
+/// A partition's leader has one for each leader epoch, and so has a coordinator of groups. Used on their event loop only.
+package final class TransactionAdmission {
+    /// Asks the coordinator for the number of the open transaction; the answer has to come on the same loop.
+    package typealias Question = (@escaping (Result<Int64, Failure>) -> Void) -> Void
+
+    private struct Waiting {
+        var entry: TransactionGate.Entry
+        var ask: Question
+        var next: (Result<Int64, Failure>) -> Void
+    }
+
+    package var gate = TransactionGate()
+    private var waiting: [TransactionGate.Seat: [Waiting]] = [:]
+
+    /// Calls `next` with the number of the producer's open transaction, at once if that is known here.
+    package func admit(
+        _ entry: TransactionGate.Entry, asking ask: @escaping Question,
+        then next: @escaping (Result<Int64, Failure>) -> Void
+    ) {
+        let isAsking = waiting[entry.seat] != nil
+        if !isAsking, let number = gate.number(of: entry) { return next(.success(number)) }
+        waiting[entry.seat, default: []].append(Waiting(entry: entry, ask: ask, next: next))
+        guard !isAsking else { return }
+        gate.ask(for: entry)
+        ask { [self] result in
+            gate.answered(for: entry, number: try? result.get())
+            for write in waiting.removeValue(forKey: entry.seat) ?? [] {
+                if case .failure = result, write.entry == entry {
+                    write.next(result)
+                } else {
+                    admit(write.entry, asking: write.ask, then: write.next)
+                }
+            }
+        }
+    }
+
+    package init() {}
+}

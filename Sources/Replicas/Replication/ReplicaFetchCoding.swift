@@ -1,0 +1,263 @@
+package import Essentials
+package import NIOCore
+import RPC
+import Replication
+
+/// The wire form of replica fetches, written and read by hand: record bytes are never joined or copied.
+///
+/// As in `millrace/internal/v1/replica.proto`.
+package enum ReplicaFetchCoding {
+    // MARK: Requests
+
+    package static func encode(_ request: ReplicaFetchRequest) -> ByteBuffer {
+        var buffer = ByteBufferAllocator().buffer(capacity: 64 + 80 * request.words.count)
+        buffer.writeProtobufHead(1, length: request.clusterID.utf8.count)
+        buffer.writeString(request.clusterID)
+        buffer.writeProtobufField(2, varint: Int64(request.follower.rawValue))
+        buffer.writeProtobufField(3, varint: request.brokerEpoch.rawValue)
+        buffer.writeProtobufField(4, varint: Int64(request.maxBytes))
+        var entry = ByteBufferAllocator().buffer(capacity: 96)
+        for word in request.words {
+            let position = word.position
+            entry.clear()
+            entry.writePartition(word.id)
+            entry.writeProtobufField(3, varint: Int64(position.leaderEpoch.rawValue))
+            entry.writeProtobufField(4, varint: position.offset.rawValue)
+            entry.writeProtobufField(5, varint: Int64(position.lastFetchedEpoch.rawValue))
+            entry.writeProtobufField(6, varint: position.durableEnd.rawValue)
+            entry.writeProtobufField(7, varint: position.logStartOffset.rawValue)
+            entry.writeProtobufField(8, varint: position.highWatermark.rawValue)
+            if word.question > 0 {
+                entry.writeProtobufField(9, varint: Int64(bitPattern: word.question))
+            }
+            if word.isLeaving { entry.writeProtobufField(10, varint: 1) }
+            buffer.writeProtobufHead(6, length: entry.readableBytes)
+            buffer.writeImmutableBuffer(entry)
+        }
+        if request.servedBytes > 0 { buffer.writeProtobufField(7, varint: request.servedBytes) }
+        return buffer
+    }
+
+    /// Reads a request.
+    ///
+    /// - Throws: `invalidArgument` when the bytes make no sense.
+    package static func decodeRequest(_ message: ByteBuffer) throws(Failure) -> ReplicaFetchRequest {
+        var reader = ProtobufReader(message)
+        var request = ReplicaFetchRequest(
+            clusterID: "", follower: -1, brokerEpoch: .none, maxBytes: 0, words: [])
+        var entries: [ByteBuffer] = []
+        while let (number, value) = reader.nextField() {
+            switch (number, value) {
+            case (1, .bytes(let text)): request.clusterID = String(buffer: text)
+            case (2, .varint(let bits)):
+                request.follower = NodeID(Int32(truncatingIfNeeded: bits))
+            case (3, .varint(let bits)):
+                request.brokerEpoch = BrokerEpoch(Int64(bitPattern: bits))
+            case (4, .varint(let bits)):
+                request.maxBytes = Int(clamping: Int64(bitPattern: bits))
+            case (6, .bytes(let entry)): entries.append(entry)
+            case (7, .varint(let bits)): request.servedBytes = max(0, Int64(bitPattern: bits))
+            default: break
+            }
+        }
+        guard !reader.isMalformed, request.follower >= 0 else { throw malformed }
+        request.maxBytes = min(max(1, request.maxBytes), 48 << 20)
+        request.words.reserveCapacity(entries.count)
+        for entry in entries { request.words.append(try decodeWord(entry)) }
+        return request
+    }
+
+    private static func decodeWord(_ entry: ByteBuffer) throws(Failure) -> FollowerWord {
+        var reader = ProtobufReader(entry)
+        var id = PartitionID()
+        var position = PartitionFollower.Position(
+            leaderEpoch: 0, offset: 0, lastFetchedEpoch: 0, durableEnd: 0, logStartOffset: 0,
+            highWatermark: 0)
+        var question: UInt64 = 0
+        var isLeaving = false
+        while let (number, value) = reader.nextField() {
+            if id.take(number, value) { continue }
+            guard case .varint(let bits) = value else { continue }
+            let offset = Offset(Int64(bitPattern: bits))
+            let epoch = LeaderEpoch(Int32(truncatingIfNeeded: bits))
+            switch number {
+            case 3: position.leaderEpoch = epoch
+            case 4: position.offset = offset
+            case 5: position.lastFetchedEpoch = epoch
+            case 6: position.durableEnd = offset
+            case 7: position.logStartOffset = offset
+            case 8: position.highWatermark = offset
+            case 9: question = bits
+            case 10: isLeaving = bits != 0
+            default: break
+            }
+        }
+        guard !reader.isMalformed, let partition = id.value, position.offset >= 0,
+            position.durableEnd >= 0
+        else { throw malformed }
+        return FollowerWord(
+            id: partition, position: position, question: question, isLeaving: isLeaving)
+    }
+
+    // MARK: Answers
+
+    /// The pieces of an answer: a head, then each partition's batches as they are.
+    package static func encode(_ answers: [FollowerAnswer]) -> [ByteBuffer] {
+        var head = ByteBufferAllocator().buffer(capacity: 16 + 80 * answers.count)
+        var pieces: [ByteBuffer] = []
+        var size = 0
+        var entry = ByteBufferAllocator().buffer(capacity: 96)
+        for answer in answers {
+            entry.clear()
+            entry.writePartition(answer.id)
+            entry.writeProtobufField(4, varint: Int64(answer.leaderEpoch.rawValue))
+            entry.writeProtobufField(5, varint: answer.highWatermark.rawValue)
+            entry.writeProtobufField(6, varint: answer.logStartOffset.rawValue)
+            switch answer.content {
+            case .failed(let code):
+                entry.writeError(code)
+            case .purged:
+                // A follower of 0.9.0 ignores the flag, and restarts its log because of the error.
+                entry.writeError(.offsetOutOfRange)
+                entry.writeProtobufField(13, varint: 1)
+            case .diverging(let end):
+                entry.writeProtobufField(7, varint: Int64(end.epoch.rawValue))
+                entry.writeProtobufField(8, varint: end.endOffset.rawValue)
+            case .batches(let bytes):
+                entry.writeProtobufField(10, varint: Int64(bytes.readableBytes))
+                size += bytes.readableBytes
+                if bytes.readableBytes > 0 { pieces.append(bytes) }
+            }
+            entry.writeProtobufField(9, varint: answer.fetchOffset.rawValue)
+            if answer.hasMore { entry.writeProtobufField(11, varint: 1) }
+            if answer.question > 0 {
+                entry.writeProtobufField(12, varint: Int64(bitPattern: answer.question))
+            }
+            head.writeProtobufHead(1, length: entry.readableBytes)
+            head.writeImmutableBuffer(entry)
+        }
+        if size > 0 { head.writeProtobufHead(15, length: size) }
+        return [head] + pieces
+    }
+
+    /// The answers in a message, their batches as slices of it.
+    ///
+    /// - Throws: `invalidArgument` when the bytes make no sense.
+    package static func decodeAnswers(_ message: ByteBuffer) throws(Failure) -> [FollowerAnswer] {
+        var reader = ProtobufReader(message)
+        var answers: [(answer: FollowerAnswer, size: Int)] = []
+        var batches = ByteBuffer()
+        while let (number, value) = reader.nextField() {
+            switch (number, value) {
+            case (1, .bytes(let entry)): answers.append(try decodeAnswer(entry))
+            case (15, .bytes(let bytes)): batches = bytes
+            default: break
+            }
+        }
+        guard !reader.isMalformed else { throw malformed }
+        var result: [FollowerAnswer] = []
+        result.reserveCapacity(answers.count)
+        for (answer, size) in answers {
+            var answer = answer
+            if case .batches = answer.content {
+                guard let bytes = batches.readSlice(length: size) else { throw malformed }
+                answer.content = .batches(bytes)
+            }
+            result.append(answer)
+        }
+        guard batches.readableBytes == 0 else { throw malformed }
+        return result
+    }
+
+    private static func decodeAnswer(
+        _ entry: ByteBuffer
+    ) throws(Failure) -> (answer: FollowerAnswer, size: Int) {
+        var reader = ProtobufReader(entry)
+        var id = PartitionID()
+        var answer = FollowerAnswer(
+            id: TopicPartition(topic: .zero, partition: 0), leaderEpoch: .none, fetchOffset: -1,
+            highWatermark: 0, logStartOffset: 0, hasMore: false, content: .batches(ByteBuffer()))
+        var size = 0
+        var error: ErrorCode?
+        var isPurged = false
+        var divergingEpoch: LeaderEpoch?
+        var divergingEnd: Offset = 0
+        while let (number, value) = reader.nextField() {
+            if id.take(number, value) { continue }
+            switch (number, value) {
+            case (3, .bytes(let name)) where name.readableBytes > 0:
+                error = ErrorCode(name: String(buffer: name)) ?? .unknownServerError
+            case (4, .varint(let bits)):
+                answer.leaderEpoch = LeaderEpoch(Int32(truncatingIfNeeded: bits))
+            case (5, .varint(let bits)):
+                answer.highWatermark = Offset(Int64(bitPattern: bits))
+            case (6, .varint(let bits)):
+                answer.logStartOffset = Offset(Int64(bitPattern: bits))
+            case (7, .varint(let bits)):
+                divergingEpoch = LeaderEpoch(Int32(truncatingIfNeeded: bits))
+            case (8, .varint(let bits)): divergingEnd = Offset(Int64(bitPattern: bits))
+            case (9, .varint(let bits)): answer.fetchOffset = Offset(Int64(bitPattern: bits))
+            case (10, .varint(let bits)): size = Int(truncatingIfNeeded: bits)
+            case (11, .varint(let bits)): answer.hasMore = bits != 0
+            case (12, .varint(let bits)): answer.question = bits
+            case (13, .varint(let bits)): isPurged = bits != 0
+            default: break
+            }
+        }
+        guard !reader.isMalformed, let partition = id.value, size >= 0, divergingEnd >= 0,
+            answer.highWatermark >= 0, answer.logStartOffset >= 0
+        else { throw malformed }
+        answer.id = partition
+        if let error {
+            answer.content = isPurged ? .purged : .failed(error)
+        } else if let divergingEpoch {
+            answer.content = .diverging(EpochEnd(epoch: divergingEpoch, endOffset: divergingEnd))
+        }
+        return (answer, size)
+    }
+
+    private static let malformed = Failure(
+        .invalidRequest, "the replica fetch message makes no sense")
+}
+
+/// Fields 1 and 2 of every entry: topic id and partition.
+private struct PartitionID {
+    private var topic: TopicID?
+    private var partition: Int32 = 0
+
+    var value: TopicPartition? {
+        topic.map { TopicPartition(topic: $0, partition: partition) }
+    }
+
+    mutating func take(_ number: Int, _ value: ProtobufReader.Value) -> Bool {
+        switch (number, value) {
+        case (1, .bytes(let bytes)):
+            var bytes = bytes
+            if bytes.readableBytes == 16, let high = bytes.readInteger(as: UInt64.self),
+                let low = bytes.readInteger(as: UInt64.self)
+            {
+                topic = TopicID(high: high, low: low)
+            }
+            return true
+        case (2, .varint(let bits)):
+            partition = Int32(truncatingIfNeeded: bits)
+            return true
+        default:
+            return false
+        }
+    }
+}
+
+extension ByteBuffer {
+    fileprivate mutating func writeError(_ code: ErrorCode) {
+        writeProtobufHead(3, length: code.name.utf8.count)
+        writeString(code.name)
+    }
+
+    fileprivate mutating func writePartition(_ id: TopicPartition) {
+        writeProtobufHead(1, length: 16)
+        writeInteger(id.topic.high)
+        writeInteger(id.topic.low)
+        writeProtobufField(2, varint: Int64(id.partition))
+    }
+}

@@ -1,0 +1,60 @@
+package import Essentials
+package import NIOCore
+package import NodeCore
+import Replication
+import Synchronization
+
+/// Followers fetch from the partitions that this broker leads.
+package final class ReplicaFetchService: Sendable {
+    private let replicas: ReplicaManager
+    private let open: OpenStreams
+    // A lock: a follower that reconnects comes on another connection's loop.
+    private let streams = Mutex<[NodeID: FollowerStream]>([:])
+
+    /// - Parameter open: what ends the followers' streams when the broker stops.
+    package init(replicas: ReplicaManager, open: OpenStreams = OpenStreams()) {
+        self.replicas = replicas
+        self.open = open
+    }
+
+    /// Serves a follower until either side ends the stream, or the follower begins another one.
+    ///
+    /// - Parameter request: names all partitions that it follows from here.
+    package func follow(
+        _ request: ReplicaFetchRequest, over connection: any FollowerConnection,
+        on eventLoop: any EventLoop
+    ) throws(Failure) -> FollowerStream {
+        let clusterID = replicas.options.clusterID
+        guard request.clusterID == clusterID else {
+            throw Failure(
+                .inconsistentClusterID,
+                "this broker belongs to cluster '\(clusterID)', not '\(request.clusterID)'")
+        }
+        let stream = FollowerStream(
+            of: request.follower, brokerEpoch: request.brokerEpoch, from: replicas,
+            over: connection, on: eventLoop, onEnd: { self.ended($0) })
+        supersede(by: stream)
+        open.add(stream) { reason in eventLoop.runNow { stream.end(because: reason) } }
+        stream.take(request)
+        return stream
+    }
+
+    /// Ends the follower's previous stream; this newer one replaces it.
+    private func supersede(by stream: FollowerStream) {
+        let old = streams.withLock { streams -> FollowerStream? in
+            let old = streams[stream.follower]
+            // A late stream of an older incarnation supersedes nothing.
+            if let old, old.brokerEpoch > stream.brokerEpoch { return nil }
+            streams[stream.follower] = stream
+            return old
+        }
+        old?.supersede()
+    }
+
+    private func ended(_ stream: FollowerStream) {
+        open.remove(stream)
+        streams.withLock { streams in
+            if streams[stream.follower] === stream { streams[stream.follower] = nil }
+        }
+    }
+}

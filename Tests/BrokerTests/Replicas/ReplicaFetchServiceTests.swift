@@ -1,0 +1,358 @@
+import Essentials
+import Logging
+import Metadata
+import NIOCore
+import NIOPosix
+import RPC
+import Replication
+import Synchronization
+import Testing
+
+@testable import RPCServer
+@testable import Replicas
+
+/// What followers are answered, and when, over a connection.
+@Suite struct ReplicaFetchServiceTests {
+    /// A follower by hand: broker 2, which is registered and runs nothing.
+    private struct Follower {
+        let cluster: ReplicaCluster
+        let client: RPCClient
+        let id: TopicPartition
+        let leaderEpoch: LeaderEpoch
+
+        func word(
+            _ position: Offset, highWatermark: Offset = 0, of partition: TopicPartition? = nil,
+            durable: Offset? = nil, question: UInt64 = 0
+        ) -> FollowerWord {
+            FollowerWord(
+                id: partition ?? id,
+                position: PartitionFollower.Position(
+                    leaderEpoch: leaderEpoch, offset: position,
+                    lastFetchedEpoch: position == 0 ? .none : leaderEpoch,
+                    durableEnd: durable ?? position, logStartOffset: 0,
+                    highWatermark: highWatermark), question: question)
+        }
+
+        func message(
+            _ words: [FollowerWord], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
+        ) -> ByteBuffer {
+            ReplicaFetchCoding.encode(
+                ReplicaFetchRequest(
+                    clusterID: clusterID, follower: 2, brokerEpoch: brokerEpoch, maxBytes: 1 << 20,
+                    words: words))
+        }
+
+        /// Begins a stream.
+        func follow(_ words: FollowerWord...) -> Stream { follow(words) }
+
+        func follow(
+            _ words: [FollowerWord], clusterID: String = "test", brokerEpoch: BrokerEpoch = 2000
+        ) -> Stream {
+            let heard = Stream.Heard()
+            let stream = client.serverStream(
+                ReplicaFetchDoor.followPath,
+                [message(words, clusterID: clusterID, brokerEpoch: brokerEpoch)], isDialogue: true,
+                onMessage: { message in
+                    do throws(Failure) {
+                        let answers = try ReplicaFetchCoding.decodeAnswers(message)
+                        heard.answers.withLock { $0 += answers }
+                    } catch {
+                        Issue.record(error)
+                    }
+                },
+                onEnd: { error in
+                    heard.error.withLock { $0 = error?.code }
+                    heard.hasEnded.withLock { $0 = true }
+                })
+            return Stream(follower: self, stream: stream, heard: heard)
+        }
+    }
+
+    /// A stream of the follower's, and all that came on it.
+    private struct Stream {
+        final class Heard: Sendable {
+            let answers = Mutex<[FollowerAnswer]>([])
+            let hasEnded = Mutex(false)
+            let error = Mutex<ErrorCode?>(nil)
+        }
+
+        let follower: Follower
+        let stream: ClientStream
+        let heard: Heard
+
+        func tell(_ words: FollowerWord...) { stream.send([follower.message(words)]) }
+
+        var answers: [FollowerAnswer] { heard.answers.withLock { $0 } }
+        var hasEnded: Bool { heard.hasEnded.withLock { $0 } }
+        var error: ErrorCode? { heard.error.withLock { $0 } }
+
+        /// The error codes of single partitions.
+        var partitionErrors: [ErrorCode] {
+            answers.compactMap { answer -> ErrorCode? in
+                if case .failed(let code) = answer.content { code } else { nil }
+            }
+        }
+
+        /// The questions to which records came, and how many bytes.
+        var records: [UInt64] {
+            answers.filter { $0.content.byteCount > 0 }.map(\.question)
+        }
+    }
+
+    private func withFollower(
+        _ body: (ReplicaCluster, Follower) async throws -> Void
+    ) async throws {
+        try await ReplicaCluster.run(brokers: [1], maxReplicaLag: .seconds(300)) { cluster in
+            cluster.commit([
+                .registerBroker(
+                    BrokerRegistration(
+                        id: 2, incarnation: .random(), epoch: 2000, host: "127.0.0.1", port: 1,
+                        fenced: false))
+            ])
+            let id = TopicPartition(
+                topic: try cluster.createTopic("t", replicas: [1, 2]), partition: 0)
+            _ = try await cluster.produce(["first"], to: "t", at: 1, acks: .leader)
+            let client = RPCClient(
+                host: "127.0.0.1", port: try cluster.port(1),
+                eventLoop: MultiThreadedEventLoopGroup.singleton.next(),
+                logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+            defer { client.close() }
+            let epoch = try cluster.partition(id).leaderEpoch
+            try await body(
+                cluster, Follower(cluster: cluster, client: client, id: id, leaderEpoch: epoch))
+        }
+    }
+
+    /// Whether the follower waits for an answer.
+    private func isWaiting(_ cluster: ReplicaCluster) async throws -> Bool {
+        let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
+        return try await replica.eventLoop.submit {
+            replica.leader?.follower(2)?.isAsking ?? false
+        }.get()
+    }
+
+    @Test func followerThatIsBehindIsAnsweredAtOnce() async throws {
+        try await withFollower { cluster, follower in
+            let stream = follower.follow(follower.word(0, question: 1))
+            try await cluster.eventually("it gets the record") { stream.records == [1] }
+            #expect(try await !isWaiting(cluster))
+            stream.stream.cancel()
+        }
+    }
+
+    @Test func aStreamWithAStaleBrokerEpochIsRefusedAndEndsNoOther() async throws {
+        try await withFollower { cluster, follower in
+            let position = follower.word(1, highWatermark: 1, question: 1)
+            let current = follower.follow(position)
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            let stale = follower.follow([position], brokerEpoch: 1)
+            try await cluster.eventually("it is refused") { !stale.partitionErrors.isEmpty }
+            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
+            try await cluster.eventually("the other gets the record") { current.records == [1] }
+            stale.stream.cancel()
+            current.stream.cancel()
+        }
+    }
+
+    @Test func leaderThatIsReplacedSaysSo() async throws {
+        try await withFollower { cluster, follower in
+            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            cluster.elect(2, isr: [1, 2], of: follower.id)
+            try await cluster.eventually("it is refused") {
+                stream.partitionErrors == [.notLeaderOrFollower]
+            }
+            stream.stream.cancel()
+        }
+    }
+
+    @Test func eachQuestionOfAStreamIsAnsweredOnceAndAPositionAloneAsksNothing() async throws {
+        try await withFollower { cluster, follower in
+            let stream = follower.follow(follower.word(0, question: 1))
+            try await cluster.eventually("it gets the first record") { stream.records == [1] }
+            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
+            // It has the record, and does not ask for more yet.
+            stream.tell(follower.word(1, question: 1))
+            try await cluster.eventually("the record is committed") {
+                try await cluster.status("t", at: 1).highWatermark == 1
+            }
+            #expect(stream.records == [1])
+            stream.tell(follower.word(1, question: 2))
+            try await cluster.eventually("it gets the second record") { stream.records == [1, 2] }
+            stream.stream.cancel()
+        }
+    }
+
+    @Test func aNewerHighWatermarkLeavesTheQuestionOpenAndIsToldOnce() async throws {
+        try await withFollower { cluster, follower in
+            let stream = follower.follow(follower.word(1, question: 1))
+            try await cluster.eventually("it hears of the high watermark") {
+                stream.answers.map(\.highWatermark) == [1]
+            }
+            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
+            try await cluster.eventually("it gets the second record") { stream.records == [1] }
+            #expect(stream.answers.count == 2)
+            stream.stream.cancel()
+        }
+    }
+
+    @Test func aPartitionThatIsLeftIsToldNothingMore() async throws {
+        try await withFollower { cluster, follower in
+            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            stream.tell(FollowerWord(leaving: follower.id))
+            try await cluster.eventually("it waits no longer") { try await !isWaiting(cluster) }
+            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
+            stream.tell(follower.word(2, highWatermark: 1, question: 2))
+            try await cluster.eventually("it hears of the high watermark") {
+                stream.answers.map(\.question) == [2]
+            }
+            stream.stream.cancel()
+        }
+    }
+
+    @Test("P11: who has to be heard from anew is asked to tell where it is")
+    func whatIsForgottenIsAskedForAgain() async throws {
+        try await withFollower { cluster, follower in
+            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            // By somebody else's decision, so that what it told counts no longer.
+            cluster.commit([.partitionChange(PartitionChange(id: follower.id, isr: [1]))])
+            try await cluster.eventually("it is asked") { stream.answers.map(\.question) == [1] }
+            stream.tell(follower.word(1, highWatermark: 1, question: 2))
+            try await cluster.eventually("it is in sync again") {
+                try cluster.partition(follower.id).isr == [1, 2]
+            }
+            stream.stream.cancel()
+        }
+    }
+
+    @Test func aNewerStreamEndsTheOlderOne() async throws {
+        try await withFollower { cluster, follower in
+            let old = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            let new = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            try await cluster.eventually("the old one ends") { old.hasEnded }
+            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
+            try await cluster.eventually("the new one is answered") { new.records == [1] }
+            #expect(old.records.isEmpty)
+            new.stream.cancel()
+        }
+    }
+
+    /// Otherwise each new stream of a follower would leave all its partitions behind for as long as a disk hangs.
+    @Test func aStreamThatIsOverWaitsForNoDisk() async throws {
+        try await withFollower { cluster, follower in
+            let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
+            let (loop, shard) = (replica.eventLoop, replica.shard)
+            let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
+            try await cluster.eventually("it waits") { try await isWaiting(cluster) }
+            let read = try await loop.submit {
+                let disk = try #require(replica.inService?.disk)
+                let partition = try #require(replica.leader?.follower(2))
+                let read = FollowerRead(follower: 2, position: 0, disk: disk, isCopy: false)
+                while shard.begin(read) {}
+                shard.awaitTurn(of: read, for: partition)
+                #expect(shard.awaitingRead.count == 1)
+                return read
+            }.get()
+            stream.stream.cancel()
+            try await cluster.eventually("it waits no longer") {
+                try await loop.submit { shard.awaitingRead.isEmpty }.get()
+            }
+            try await loop.submit {
+                for _ in 0..<FollowerRead.limit { shard.end(read) }
+            }.get()
+        }
+    }
+
+    /// What waits to be sent to the follower, on all loops of the leader.
+    private func unsentBytes(
+        _ cluster: ReplicaCluster, _ ids: [TopicPartition]
+    ) async throws -> Int {
+        var bytes: [ObjectIdentifier: Int] = [:]
+        for id in ids {
+            let replica = try #require(try cluster.manager(1).replica(id))
+            bytes[ObjectIdentifier(replica.shard)] = try await replica.eventLoop.submit {
+                replica.leader?.follower(2)?.feed.unsentBytes ?? 0
+            }.get()
+        }
+        return bytes.values.reduce(0, +)
+    }
+
+    @Test("A follower that takes nothing in costs bounded memory, whatever it asks for")
+    func slowFollowersCostBoundedMemory() async throws {
+        try await withFollower { cluster, follower in
+            let topic = TopicID.random()
+            let ids = (0..<30).map { TopicPartition(topic: topic, partition: Int32($0)) }
+            let state = PartitionState(replicas: [1, 2], isr: [1, 2], leader: 1)
+            cluster.commit([.topic(id: topic, name: "many")] + ids.map { .partition($0, state) })
+            let size = 400_000
+            let value = String(repeating: "x", count: size)
+            for id in ids {
+                _ = try await cluster.produce(
+                    [value], to: "many", partition: id.partition, at: 1, acks: .leader)
+            }
+            let stream = follower.follow(
+                ids.map { follower.word(0, of: $0, question: UInt64($0.partition) + 1) })
+            try await cluster.eventually("the leader waits for the follower") {
+                try await unsentBytes(cluster, ids) > 512 << 10
+            }
+            // The follower allows a megabyte; each of the two loops may have gone beyond its half by one batch.
+            #expect(try await unsentBytes(cluster, ids) <= (1 << 20) + 2 * (size + 1_000))
+            #expect(stream.records.count < ids.count)
+            try await cluster.eventually("all comes once it is taken in") {
+                stream.stream.consume(1 << 20)
+                return stream.records.count == ids.count
+            }
+            stream.stream.cancel()
+        }
+    }
+
+    /// What is written in bulk to other partitions does not hold up a single record.
+    @Test func littleIsSentBeforeMuch() async throws {
+        try await withFollower { cluster, follower in
+            let topic = TopicID.random()
+            let ids = [0, 1].map { TopicPartition(topic: topic, partition: $0) }
+            let state = PartitionState(replicas: [1, 2], isr: [1, 2], leader: 1)
+            cluster.commit([.topic(id: topic, name: "bulk")] + ids.map { .partition($0, state) })
+            let value = String(repeating: "x", count: 100_000)
+            for id in ids {
+                _ = try await cluster.produce(
+                    [value], to: "bulk", partition: id.partition, at: 1, acks: .leader)
+            }
+            // Each event loop has an order of its own.
+            let little = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
+            let id = try #require(
+                try ids.first { id in
+                    let large = try cluster.manager(1).replica(
+                        topic: "bulk", partition: id.partition)
+                    return large?.eventLoop === little.eventLoop
+                })
+            let stream = follower.follow(
+                follower.word(0, of: id, question: 1), follower.word(0, question: 2))
+            try await cluster.eventually("both are answered") { stream.records.count == 2 }
+            _ = try await cluster.produce(
+                [value], to: "bulk", partition: id.partition, at: 1, acks: .leader)
+            _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
+            stream.tell(follower.word(1, of: id, question: 3), follower.word(1, question: 4))
+            try await cluster.eventually("both are answered") { stream.records.count == 4 }
+            #expect(stream.records.suffix(2) == [4, 3])
+            stream.stream.cancel()
+        }
+    }
+
+    @Test func followersOfOtherClustersAndOfNothingAreRefused() async throws {
+        try await withFollower { cluster, follower in
+            let other = follower.follow([follower.word(0, question: 1)], clusterID: "other")
+            try await cluster.eventually("it is refused") { other.hasEnded }
+            #expect(other.error == .inconsistentClusterID)
+            let id = TopicPartition(topic: .random(), partition: 0)
+            let unknown = follower.follow(follower.word(0, of: id, question: 1))
+            try await cluster.eventually("it is refused") {
+                unknown.partitionErrors == [.unknownTopicOrPartition]
+            }
+            unknown.stream.cancel()
+        }
+    }
+}

@@ -1,0 +1,119 @@
+import Essentials
+import Glibc
+import Records
+import Storage
+import Testing
+
+@testable import Replicas
+
+/// What each error of storage means, whatever was being done.
+@Suite struct StorageVerdictTests {
+    private static func call(_ operation: String, _ code: Int32) -> LogError {
+        .io(FileError(operation, "/logs/t-0/00000000000000000000.log", code: code))
+    }
+
+    private static let errors: [(name: String, error: LogError)] = [
+        ("a sector can't be read", call("read", EIO)),
+        ("a file is gone", call("open", ENOENT)),
+        ("a file can't be opened", call("open", EIO)),
+        ("the disk takes nothing", call("write", EIO)),
+        ("the disk is read-only", call("open", EROFS)),
+        ("the disk is full", call("write", ENOSPC)),
+        ("the quota is used up", call("write", EDQUOT)),
+        ("a sync failed", call("sync", EIO)),
+        ("a sync found the disk full", call("sync", ENOSPC)),
+        ("too many files are open", call("open", EMFILE)),
+        ("no memory", call("read", ENOMEM)),
+        ("offline", .offline("why")),
+        ("out of range", .offsetOutOfRange(9, valid: 0...1)),
+        ("a bad batch", .corruptBatch(segment: "s", position: 0, .noBatches)),
+        ("missing records", .missingRecords(from: 1, to: 2)),
+        ("damaged", .damaged(at: 1)),
+        ("refused", .refused(.noBatches)),
+        ("not contiguous", .notContiguous(expected: 1, found: 2)),
+        ("the epoch fell", .epochFell(from: 2, to: 1)),
+        ("the epoch is too new", .epochTooNew(2, limit: 1)),
+        ("in use", .inUse(directory: "/logs")),
+        ("an unexpected file", .unexpectedFile("f", reason: "why")),
+        ("closed", .closed),
+    ]
+
+    @Test("D5, D6, D7: every error has one meaning for what was being done")
+    func table() {
+        let columns = StorageVerdict.Work.allCases.map { $0 == .openDirectory ? "start" : "\($0)" }
+        var lines = [Self.line("", columns)]
+        for (name, error) in Self.errors {
+            let verdicts = StorageVerdict.Work.allCases.map {
+                StorageVerdict(error, during: $0).short
+            }
+            lines.append(Self.line(name, verdicts))
+        }
+        #expect(lines.joined(separator: "\n") == Self.expected)
+    }
+
+    @Test("Whatever happens in a directory that has failed, nothing there can be relied on")
+    func failedDirectory() {
+        for (name, error) in Self.errors {
+            for work in StorageVerdict.Work.allCases {
+                let verdict = StorageVerdict(error, during: work, directoryHasFailed: true)
+                #expect(verdict == .directoryOffline, "\(name) during \(work)")
+            }
+        }
+    }
+
+    private static func line(_ name: String, _ cells: [String]) -> String {
+        var line = name.padded(to: 27)
+        for cell in cells { line += cell.padded(to: 10) }
+        while line.last == " " { line.removeLast() }
+        return line
+    }
+
+    private static let expected = """
+                                   use       flush     open      note      delete    start
+        a sector can't be read     retry     damaged   again     directory -         directory
+        a file is gone             damaged   damaged   again     directory -         directory
+        a file can't be opened     retry     damaged   again     directory -         directory
+        the disk takes nothing     directory directory again     directory -         directory
+        the disk is read-only      directory directory again     directory -         directory
+        the disk is full           full      full      full      full      full      broker
+        the quota is used up       full      full      full      full      full      broker
+        a sync failed              directory directory directory directory directory directory
+        a sync found the disk full directory directory directory directory directory directory
+        too many files are open    again     again     again     again     again     broker
+        no memory                  again     again     again     again     again     broker
+        offline                    replica   -         replica   replica   replica   directory
+        out of range               -         -         -         -         -         -
+        a bad batch                damaged   damaged   replica   damaged   damaged   broker
+        missing records            damaged   damaged   replica   damaged   damaged   broker
+        damaged                    damaged   damaged   replica   damaged   damaged   broker
+        refused                    -         -         -         -         -         -
+        not contiguous             -         -         -         -         -         -
+        the epoch fell             -         -         -         -         -         -
+        the epoch is too new       -         -         -         -         -         -
+        in use                     replica   replica   replica   replica   replica   broker
+        an unexpected file         replica   replica   replica   replica   replica   broker
+        closed                     -         replica   -         -         -         -
+        """
+}
+
+extension StorageVerdict {
+    /// What is affected, in a word.
+    fileprivate var short: String {
+        switch self {
+        case .refused: "-"
+        case .tryAgain: "again"
+        case .noRoom: "full"
+        case .unreadable: "retry"
+        case .replicaDamaged: "damaged"
+        case .replicaOffline: "replica"
+        case .directoryOffline: "directory"
+        case .brokerStops: "broker"
+        }
+    }
+}
+
+extension String {
+    fileprivate func padded(to width: Int) -> String {
+        self + String(repeating: " ", count: max(0, width - count))
+    }
+}
