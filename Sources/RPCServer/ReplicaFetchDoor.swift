@@ -4,11 +4,11 @@ import NIOCore
 package import RPC
 package import Replicas
 
-/// `millrace.internal.v1.Replica`: both ends of it.
+/// The server and the client of `millrace.internal.v1.Replica`.
 package enum ReplicaFetchDoor {
     static let followPath = "/millrace.internal.v1.Replica/Follow"
 
-    // MARK: The leader's end
+    // MARK: Leader side
 
     static func register(_ fetches: ReplicaFetchService, in router: inout Router) {
         router.registerDialogue(followPath, maxRequestBytes: Router.partitionList) { call in
@@ -25,9 +25,9 @@ package enum ReplicaFetchDoor {
     ) throws(Failure) {
         let request = try ReplicaFetchCoding.decodeRequest(call.request)
         let stream = try fetches.follow(request, over: Follower(call: call), on: call.eventLoop)
-        // This broker may be about to stop.
+        // This broker may be shutting down.
         guard !call.isClosed else { return }
-        // The follower is to know that it is served, though nothing may be new for hours.
+        // An empty response confirms the stream, which may otherwise be idle for hours.
         call.send(ReplicaFetchCoding.encode([]))
         call.onMessage = { message in
             do throws(Failure) {
@@ -54,16 +54,16 @@ package enum ReplicaFetchDoor {
         }
     }
 
-    // MARK: The follower's end
+    // MARK: Follower side
 
     package static func connect(credentials: CallCredentials = CallCredentials(), logger: Logger)
         -> ConnectToLeader
     {
         { host, port, eventLoop, hear in
             var limits = RPCLimits()
-            // An answer holds a batch at least, however large the leader lets batches be.
+            // A response holds at least one batch, however large the leader allows batches to be.
             limits.maxMessageBytes = Int(Int32.max)
-            // A leader that can't be reached any more may be reached by another connection.
+            // Detect a dead connection quickly, because a new one may still reach the leader.
             limits.keepAliveInterval = .seconds(1)
             limits.keepAliveTimeout = .milliseconds(2500)
             limits.connectTimeout = .seconds(1)

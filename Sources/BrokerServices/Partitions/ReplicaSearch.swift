@@ -9,8 +9,8 @@ import Storage
 
 /// One search request on a leader's log, split into short steps so that other work runs between them.
 ///
-/// In each step a thread of `DiskReads` filters a part of the log, and `RecordWorkers` parse and decompress the batches that
-/// it has kept, if there are any. The replica's event loop only dispatches the work.
+/// In each step a `DiskReads` thread filters part of the log, and `RecordWorkers` decompress and parse the remaining
+/// batches. The replica's event loop only dispatches the work.
 final class ReplicaSearch: LogReader, @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 
@@ -31,7 +31,7 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
     private var giveUp: (() -> Void)?
     var suspendedRead: SuspendedRead<SiftedBatches>?
 
-    /// No step begins after this time, so that the caller sees progress.
+    /// No step starts after this time, so that the caller sees progress.
     private static let maxTime = TimeAmount.milliseconds(250)
     private static let readBytesOfStep = 8 << 20
     private static let keptBytesOfStep = 1 << 20
@@ -130,7 +130,8 @@ final class ReplicaSearch: LogReader, @unchecked Sendable {
                 self.advance(past: sifted, stoppedAt: stop)
             case .failure(let error)?:
                 self.complete(
-                    .failure(Failure(.corruptMessage, "the stored records can't be read: \(error)"))
+                    .failure(
+                        Failure(.corruptMessage, "failed to decode the stored records: \(error)"))
                 )
             case nil: self.complete(.failure(self.replica.unavailable()))
             }

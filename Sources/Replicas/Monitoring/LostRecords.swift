@@ -2,12 +2,12 @@ import Essentials
 import Replication
 import Synchronization
 
-/// The committed records that replicas here had, and have given up for a leader that was elected without them.
+/// The committed records that this broker's replicas have truncated after unclean elections (C10).
 ///
-/// For people, who see it by `millrace cluster` for as long as the process runs; the log says it, too.
+/// They are logged, and `millrace cluster` reports them until the process exits.
 package final class LostRecords: Sendable {
     struct Loss: Equatable {
-        /// As the partition's folder is called.
+        /// The name, as `topic-partition`.
         var partition: String
         var leader: NodeID
         var leaderEpoch: LeaderEpoch
@@ -24,12 +24,11 @@ package final class LostRecords: Sendable {
         }
     }
 
-    /// How many are remembered.
     private static let limit = 1_000
-    // A lock, because replicas of all loops report here; they do so very rarely.
+    // Replicas on all event loops report here, but rarely.
     private let losses = Mutex<[Loss]>([])
 
-    /// Notes a loss; of several by one leader, as when a log is cut step by step, all between them.
+    /// Records a loss, merging it with earlier truncations of the same partition and leader epoch.
     func add(_ loss: Loss) {
         losses.withLock { losses in
             let index = losses.firstIndex {
@@ -47,6 +46,6 @@ package final class LostRecords: Sendable {
         }
     }
 
-    /// A sentence for each, the newest first.
+    /// One finding per loss, newest first.
     package var notes: [String] { losses.withLock { $0.reversed().map(\.note) } }
 }

@@ -1,10 +1,10 @@
 import Essentials
 import Records
 
-/// The batches that a partition has just refused with a retriable error, of producers that it does not know (T2).
+/// The batches of unknown producers that a partition has recently rejected with a retriable error (T2).
 ///
-/// An unknown producer may start with any sequence. If its first batch is refused, as during a leader election, the
-/// next one is already in flight, and would take its place. That one waits until the first has been retried.
+/// An unknown producer may start with any sequence. If its first batch is rejected, as during an election, the next one
+/// is already in flight and would take its place, so it is rejected too until the first has been retried.
 struct RefusedBatches {
     private struct Refusal {
         var epoch: Int16
@@ -16,15 +16,15 @@ struct RefusedBatches {
         }
     }
 
-    /// The refusals of one principal, so that a flood of them does not affect the others.
+    /// One principal's rejections, kept apart so that a flood does not affect other principals.
     private struct Table {
         /// By producer id.
         var refusals: [Int64: Refusal] = [:]
-        /// Until when a batch may be retried whose refusal did not fit.
+        /// Until this time, a batch whose rejection did not fit in the table may be retried.
         var overflowsUntil = MonotonicTime.zero
     }
 
-    /// A client that has not retried a batch for this long has given it up.
+    /// The time after which a batch is no longer expected to be retried.
     private static let lifetime = Duration.seconds(10)
     static let maxCount = 1_000
 

@@ -3,16 +3,15 @@ import NIOCore
 import Storage
 import Synchronization
 
-/// Reads that wait for one disk, on threads of its own, so that the event loops don't.
+/// A thread pool for the blocking reads of one disk, which keeps them off the event loops.
 ///
-/// Partitions take turns, whatever number of readers each has. So many wait at most as there are calls
-/// that want them, each of which has one.
+/// Partitions are served round-robin, however many readers each has. The queue holds at most one read per request.
 final class DiskReads: Sendable {
-    /// One read, for whoever may want it no longer.
+    /// A handle for cancelling one read.
     final class Ticket: Sendable {
         private let flag = Atomic<Bool>(false)
 
-        /// It isn't begun any more; what has begun is finished.
+        /// Skips the read unless it has already started.
         func cancel() { flag.store(true, ordering: .relaxed) }
 
         var isCancelled: Bool { flag.load(ordering: .relaxed) }
@@ -25,21 +24,20 @@ final class DiskReads: Sendable {
 
     private struct State {
         var waiting: [ObjectIdentifier: Deque<Job>] = [:]
-        /// The partitions that have reads waiting, in the order of their turns.
+        /// The partitions with queued reads, in round-robin order.
         var turns = Deque<ObjectIdentifier>()
         var isStopped = false
     }
 
     private let pool: WorkerPool
-    // A lock, because event loops hand in what threads take out; held for that only.
+    // Event loops enqueue and pool threads dequeue.
     private let state = Mutex(State())
 
     init(threads: Int = 4) {
         pool = WorkerPool(name: "disk-read", threads: threads)
     }
 
-    /// Performs `read` and calls `completion` with the outcome on `eventLoop`, unless it is cancelled, or
-    /// the broker stops, before it is begun.
+    /// Performs `read` and calls `completion` on `eventLoop`, unless the read is cancelled or the broker stops first.
     func perform<Answer>(
         _ read: ColdRead<Answer>, of partition: ObjectIdentifier, on eventLoop: any EventLoop,
         then completion: @escaping @Sendable (ColdRead<Answer>.Outcome) -> Void
@@ -55,14 +53,14 @@ final class DiskReads: Sendable {
             state.waiting[partition, default: Deque()].append(job)
             if isFirst { state.turns.append(partition) }
         }
-        // One pool job per read, but each takes the read whose turn it is.
+        // One pool job per read, but each job takes the next read in round-robin order.
         pool.run { [self] in
             if let job = next(), !job.ticket.isCancelled { job.body() }
         }
         return ticket
     }
 
-    /// Ends the threads, each after the read that it is at.
+    /// Drops the queued reads and waits for the running ones.
     func stop() async {
         state.withLock { state in
             state.waiting = [:]
@@ -72,7 +70,6 @@ final class DiskReads: Sendable {
         await pool.shutdown()
     }
 
-    /// Removes the next read of the partition whose turn it is.
     private func next() -> Job? {
         state.withLock { state in
             guard let partition = state.turns.popFirst(),

@@ -5,19 +5,17 @@ package import Storage
 
 /// Reads a replica's log without blocking the replica's event loop.
 ///
-/// Each call of `read` ends with exactly one call of `readCompleted`, `readFailed` or `restartRead`, unless
-/// `suspendedRead` is cancelled or the broker stops. If the data is in memory, that call comes before `read` returns,
-/// and nothing is allocated.
-///
-/// A failed read is not retried here. Trips to the disk need no limit: each one either advances through the segments
-/// or follows a change to the log.
+/// Each `read` ends with exactly one call of `readCompleted`, `readFailed` or `restartRead`, unless `suspendedRead` is
+/// cancelled or the broker stops. For cached data that call comes before `read` returns, and nothing is allocated.
+/// Failed reads are not retried. Disk reads need no limit: each one advances through the segments or follows a change
+/// to the log.
 package protocol LogReader: AnyObject, Sendable {
     associatedtype Value: Sendable
 
     var replica: Replica { get }
     /// The part of the read that is waiting for the disk, if any.
     var suspendedRead: SuspendedRead<Value>? { get set }
-    /// The queue at the disk that the read joins; queues are served round-robin.
+    /// The disk queue that the read joins; queues are served round-robin.
     var diskQueue: ObjectIdentifier { get }
 
     /// Receives the result, which is `nil` if `log` has no match; `log` is in service.
@@ -57,8 +55,8 @@ extension LogReader {
 
 /// A read that missed the cache and continues on another thread.
 ///
-/// This is the only type that knows where uncached data comes from. Most code uses it through `LogReader`; reads for
-/// followers use it directly, because they resume only when the follower can take more data.
+/// Only this type knows where uncached data comes from. Reads for followers use it without `LogReader`, because they
+/// resume only when the follower can take more data.
 package final class SuspendedRead<Value: Sendable>: @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 

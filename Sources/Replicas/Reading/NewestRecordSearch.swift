@@ -1,27 +1,27 @@
-/// Finds the record with the largest timestamp, given only which is the first one of some time or later.
+/// Finds the record with the largest timestamp, using only lookups of the first record at or after a timestamp.
 ///
-/// Records are mostly in the order of their timestamps: then three questions are enough.
+/// Three lookups are enough if the records are in timestamp order, as they usually are.
 struct NewestRecordSearch {
     enum Question: Equatable {
-        /// The last record there is.
+        /// The last record of the log.
         case last
-        /// The first record with this timestamp or a later one, in milliseconds since 1970.
+        /// The first record at or after this timestamp, in milliseconds since 1970.
         case since(Int64)
     }
 
-    /// What has to be asked next; `nil` when the record that was found last is the newest, or there is none.
+    /// The next lookup; `nil` when the last record found has the largest timestamp, or there is none.
     private(set) var question: Question? = .last
-    /// The largest timestamp that was found.
+    /// The largest timestamp found so far.
     private var newest: Int64?
-    /// No record has this timestamp or a later one.
+    /// An exclusive upper bound on all timestamps.
     private var bound: Int64?
     private var step: Int64 = 1
 
-    /// Takes the timestamp of the record that was asked for; `nil` if there is none.
+    /// Records the timestamp that the lookup found; `nil` if it found no record.
     mutating func heard(_ timestamp: Int64?) {
         switch question {
         case .last?:
-            // An earlier one may have the same timestamp. Those without a timestamp do not count.
+            // An earlier record may have the same timestamp. Records without a timestamp do not count.
             question = .since(max(0, timestamp ?? 0))
         case .since(let time)?:
             if let timestamp {

@@ -5,49 +5,41 @@ import NodeCore
 import Replication
 import Storage
 
-/// Whole batches that are committed.
+/// Whole, committed batches.
 package struct CommittedBatches {
-    /// Of the first batch, records below what was asked for are to be left out.
+    /// The batches; the listener must skip records of the first one that are below the requested offset.
     package var bytes: ByteBuffer
-    /// The offset after the last of them, where the next ones go on.
-    ///
-    /// Offsets in between may be without a record, as compaction removes some.
+    /// The offset at which the next delivery starts; compaction may have left gaps below it.
     package var end: Offset
 }
 
-/// Follows a partition inside this broker, for as long as the broker leads it: the state that a coordinator
-/// keeps in memory is what the committed records of its partition say.
+/// Consumes a partition's committed records while this broker leads it, as a coordinator does to build its state.
 ///
-/// Everything is called on the partition's event loop, in this order, for each epoch in which this broker
-/// leads: `startedLeading`; `committed` as often as there is something; `loaded` once, in between;
-/// `stoppedLeading`. The last may come at any time, also before `loaded`. `removed` ends it all.
+/// All methods are called on the partition's event loop. Each leader epoch calls `startedLeading`, then `committed` any
+/// number of times with one `loaded` in between, and `stoppedLeading`, which may also come before `loaded`. `removed`
+/// is the last call of all.
 package protocol PartitionListener: AnyObject {
-    /// This broker leads from now on.
+    /// Called when this broker becomes the leader.
     ///
-    /// - Parameter start: the log start offset: what was below is deleted.
-    /// - Returns: the offset from which on committed batches are wanted. Records that were delivered in an
-    ///   earlier epoch may have been lost since, by an unclean election; who asks for `start` is on the safe
-    ///   side.
+    /// - Parameter start: the log start offset.
+    /// - Returns: the first offset to deliver. An unclean election may have lost records that were delivered in an
+    ///   earlier epoch, so only `start` is always safe.
     func startedLeading(_ replica: Replica, epoch: LeaderEpoch, start: Offset) -> Offset
 
-    /// The next batches; a write that waits for all in-sync replicas may be acknowledged before or after.
+    /// Delivers the next batches, either before or after their acks=all writes are acknowledged.
     func committed(_ batches: CommittedBatches, epoch: LeaderEpoch)
 
-    /// All has been delivered that any earlier leader may have acknowledged.
+    /// Called once everything that an earlier leader may have acknowledged has been delivered.
     func loaded(epoch: LeaderEpoch)
 
-    /// This broker leads no longer in `epoch`; nothing of that epoch comes any more.
-    ///
-    /// Called before anything can be written, or acknowledged, in a later epoch here.
+    /// Ends `epoch`, before this broker can append or acknowledge anything in a later one.
     func stoppedLeading(epoch: LeaderEpoch)
 
-    /// The partition is not this broker's any more.
+    /// Called when the partition is no longer assigned to this broker.
     func removed()
 }
 
-/// Delivers committed batches to one listener, during one leader epoch.
-///
-/// `@unchecked Sendable`: used on the replica's event loop only.
+/// Delivers committed batches to one listener during one leader epoch; used on the replica's event loop only.
 final class PartitionFeed: LogReader, @unchecked Sendable {
     private enum State {
         /// The next advance of the high watermark starts a read.
@@ -62,9 +54,9 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
     private let listener: any PartitionListener
     private let epoch: LeaderEpoch
     private var state = State.idle
-    /// Everything below was delivered.
+    /// The next offset to deliver.
     private var position: Offset
-    /// The log end when this began: what lies below may have been written in this epoch already.
+    /// The log end offset when the feed was created, which may include records of this epoch.
     private let endAtStart: Offset
     private var isLoaded = false
     /// The high watermark when the current read started.
@@ -72,12 +64,10 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
     var suspendedRead: SuspendedRead<ReadBatches>?
     private var hasFailed = false
 
-    /// The most that is read at once, so that other work on the event loop is not delayed.
+    /// The limit of one read, which keeps the event loop responsive.
     private static let maxBytes = 1 << 20
-    /// The delay before a failed read is retried.
     private static let retryPause = TimeAmount.seconds(1)
 
-    /// - Parameter log: where the replica's records are.
     init(of replica: Replica, to listener: any PartitionListener, epoch: LeaderEpoch, log: Log) {
         self.replica = replica
         self.listener = listener
@@ -86,7 +76,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
         endAtStart = log.logEndOffset
     }
 
-    /// Tells the listener that the epoch has begun, and begins to deliver.
+    /// Notifies the listener of the epoch, and starts delivering.
     func begin() {
         position = max(position, listener.startedLeading(replica, epoch: epoch, start: position))
         wake()
@@ -104,7 +94,6 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
         replica.eventLoop.executeYielding { self.restartRead() }
     }
 
-    /// The leader epoch is over.
     func end() {
         if case .ended = state { return }
         state = .ended
@@ -112,7 +101,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
         listener.stoppedLeading(epoch: epoch)
     }
 
-    /// A queue of its own, so that a coordinator does not load behind the partition's consumers.
+    /// A separate queue, so that a coordinator's load does not wait behind the partition's consumers.
     var diskQueue: ObjectIdentifier { ObjectIdentifier(self) }
 
     func restartRead() {
@@ -149,6 +138,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
 
     /// Notifies the listener, once, that it has received everything that was written before the feed started.
     private func tellLoaded() {
+        // G6: a coordinator serves only once it has all that earlier leaders may have committed.
         guard !isLoaded, position >= endAtStart else { return }
         isLoaded = true
         listener.loaded(epoch: epoch)
@@ -158,7 +148,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
         if !hasFailed {
             hasFailed = true
             replica.environment.logger.error(
-                "can't read committed records for a coordinator, trying again",
+                "failed to read committed records for a coordinator; retrying",
                 metadata: [
                     "partition": "\(replica.name)", "offset": "\(position)",
                     "error": "\(failure.message)",
@@ -171,7 +161,7 @@ final class PartitionFeed: LogReader, @unchecked Sendable {
 }
 
 extension Replica {
-    /// Lets a listener begin anew, as if this broker had just begun to lead.
+    /// Restarts a listener's feed, as if this broker had just become the leader.
     package func feedAgain(_ listener: any PartitionListener) {
         guard let leader else { return }
         for feed in leader.feeds where feed.delivers(to: listener) { feed.end() }
@@ -179,16 +169,15 @@ extension Replica {
         feedListeners()
     }
 
-    /// Begins to deliver what is committed to the listeners that get nothing yet, if this broker leads and has
-    /// its log.
+    /// Starts a feed for each listener that has none, if this broker leads and its log is in service.
     func feedListeners() {
         for listener in listeners {
-            // A listener that was told before may have ended the epoch.
+            // An earlier listener may have ended the epoch.
             guard let log, let leader else { return }
             guard !leader.feeds.contains(where: { $0.delivers(to: listener) }) else { continue }
             let feed = PartitionFeed(
                 of: self, to: listener, epoch: leader.leaderEpoch, log: log)
-            // First, so that the feed ends with the epoch, whatever the listener does now.
+            // Register the feed first, so that it ends with the epoch whatever the listener does.
             leader.feeds.append(feed)
             feed.begin()
         }

@@ -12,11 +12,10 @@ package final class ReplicaOffsets: LogReader, @unchecked Sendable {
     private let isolation: ReadIsolation
     private var completion: ((Result<OffsetOutcome, Failure>) -> Void)?
     package var suspendedRead: SuspendedRead<TimedOffset>?
-    /// The progress of a search for the record with the largest timestamp.
     private var newestSearch = NewestRecordSearch()
     private var newest: TimedOffset?
 
-    /// - Parameter completion: called once, unless it is cancelled.
+    /// - Parameter completion: called once, unless the lookup is cancelled.
     package init(
         of replica: Replica, _ query: OffsetQuery, currentLeaderEpoch: LeaderEpoch?,
         isolation: ReadIsolation = .uncommitted,

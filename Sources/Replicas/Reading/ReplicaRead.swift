@@ -4,9 +4,7 @@ import Port
 import Replication
 package import Storage
 
-/// One read of committed batches for a consumer.
-///
-/// It may wait for memory and for the disk, but not for new records.
+/// One read of committed batches for a consumer, which may wait for memory and the disk, but not for new records.
 package final class ReplicaRead: LogReader, @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 

@@ -9,17 +9,15 @@ package protocol WaitingFetch: AnyObject {
     func expire()
 }
 
-/// The fetches of one event loop that wait for records: ends those whose time is up, and those whose readers have to
-/// hear that this broker may not lead any more.
+/// The waiting fetches of one event loop, which complete when they time out or this broker may no longer lead.
 ///
-/// There may be tens of thousands, most of them for as long as nobody writes. They share the loop's tick, since a loop
-/// searches all its timers for one that is cancelled.
+/// There may be tens of thousands. They share the loop's tick, because cancelling a timer scans all timers of the loop.
 package final class WaitingFetches {
     private var fetches: [ObjectIdentifier: any WaitingFetch] = [:]
-    /// No fetch has to be looked at before.
+    /// The earliest time at which a fetch must be checked.
     private var nextLook = MonotonicTime.zero
 
-    /// How long readers may wait to hear of a change in the broker's standing.
+    /// The longest delay before readers learn that the broker's status has changed.
     private static let interval = Duration.milliseconds(500)
 
     package var count: Int { fetches.count }

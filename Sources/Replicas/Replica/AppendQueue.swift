@@ -2,10 +2,10 @@ import Essentials
 import NIOCore
 import Storage
 
-/// Holds back writes that cannot be appended at once, and keeps them in order.
+/// Holds back writes that cannot be appended yet, and keeps them in order.
 ///
-/// A write waits while the active segment is loaded, which after a restart is not in memory. It also waits behind
-/// earlier writes of its connection that are being validated on worker threads.
+/// A write waits for the active segment to load after a restart, and behind earlier writes of its connection that
+/// worker threads are validating.
 struct AppendQueue: ReplicaComponent {
     struct State {
         /// The writes that wait for the active segment; `nil` while it is not being loaded.
@@ -26,7 +26,7 @@ struct AppendQueue: ReplicaComponent {
         return false
     }
 
-    /// Calls `body` once an append by the leader would not block, or would be refused.
+    /// Calls `body` once a leader append would either not block or be rejected.
     func whenReady(_ body: @escaping () -> Void) {
         if let log, leader != nil, !isReady(log, otherwise: body) { return }
         body()

@@ -1,14 +1,12 @@
 import Essentials
 
-/// Safety rules of the code around the cores that simulated clusters can switch off, to show that they notice.
-///
-/// See `PlantedBug`.
+/// The safety rules that a simulated cluster can disable, to prove that its checks notice; see `PlantedBug`.
 package enum BrokenRule: String, Sendable, CaseIterable {
-    /// A write with acks=all is answered when it is appended.
+    /// A write with acks=all is acknowledged as soon as it is appended.
     case acknowledgeAppended
-    /// Readers get what is not committed.
+    /// Consumers receive uncommitted records.
     case readUncommitted
-    /// A coordinator tells what it has decided before that is committed.
+    /// A coordinator responds before its decision is committed.
     case tellUncommitted
     /// A follower keeps its log although it has missed purged tombstones or markers.
     case servePastPurge
@@ -17,7 +15,6 @@ package enum BrokenRule: String, Sendable, CaseIterable {
         private static let planted: BrokenRule? = PlantedBug.rule()
     #endif
 
-    /// Whether this process breaks the rule.
     package var isBroken: Bool {
         #if DEBUG
             self == Self.planted

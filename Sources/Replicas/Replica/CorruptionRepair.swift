@@ -4,11 +4,11 @@ import NIOCore
 import Replication
 import Storage
 
-/// Repairs a corrupt log by truncating it and fetching the removed records from the leader.
+/// Repairs a corrupt log by truncating it and refetching the removed records from the leader.
 ///
-/// The replica leaves service at once, and a storage thread verifies the whole log. `DamageRepair` decides when the log
-/// may be truncated, usually after a probe: a fetch that shows that the leader has the records. A leader stays in service
-/// while no other replica could replace it, because it may have the last copy; see `BadRecords`.
+/// S4: the replica leaves service at once, and a storage thread verifies the whole log. Truncation usually waits for a
+/// probe, a fetch that shows that the leader has the records. A leader that no other replica could replace stays in
+/// service, because it may have the last copy; see `CorruptRanges`.
 package struct CorruptionRepair: ReplicaComponent {
     struct State {
         fileprivate var badRecords = BadRecords()
@@ -30,14 +30,14 @@ package struct CorruptionRepair: ReplicaComponent {
 
     /// Leaves service and verifies the log, unless no other replica could serve the partition.
     ///
-    /// - Parameter offset: the record that could not be read, if known.
+    /// - Parameter offset: the unreadable record, if known.
     func foundCorruption(_ reason: String, readingAt offset: Offset? = nil) {
         eventLoop.preconditionInEventLoop()
         guard let log else { return }
         guard replica.isLastHolder else { return verifyLog(reason, isCorrupt: true) }
         if replica.repairState.badRecords.reason == nil {
             environment.logger.error(
-                "records can't be read, and no other replica could serve: the rest stays readable",
+                "corrupt records found, but no other replica could lead; still serving the rest",
                 metadata: ["partition": "\(name)", "reason": "\(reason)"])
         }
         replica.repairState.badRecords.reason = reason
@@ -85,7 +85,7 @@ package struct CorruptionRepair: ReplicaComponent {
 
     // MARK: Repair
 
-    /// Takes a log that a storage thread has opened or verified, and found corrupt.
+    /// Accepts a log that a storage thread has found corrupt.
     func receive(_ corrupt: DamagedLog, highWatermark: Offset) {
         replica.restore(highWatermark: highWatermark)
         switch replica.phase {
@@ -96,7 +96,7 @@ package struct CorruptionRepair: ReplicaComponent {
                 "\(LogError.damaged(at: corrupt.offset))",
                 .damaged(corrupt, isKnown: false, question: nil))
         case .open, .closed:
-            return invariant(false, "\(name) was given a damaged log while it was \(replica.phase)")
+            return invariant(false, "\(name) was given a corrupt log while it was \(phase)")
         }
         advance()
     }
@@ -109,7 +109,7 @@ package struct CorruptionRepair: ReplicaComponent {
         advance()
     }
 
-    /// Takes the next step of the repair, if there is one: probes the leader, or truncates the log.
+    /// Probes the leader or truncates the log, if the repair is ready for that.
     func advance() {
         guard let outage = replica.outage,
             case .damaged(let corrupt, let isKnown, let probe) = outage.place
@@ -154,7 +154,7 @@ package struct CorruptionRepair: ReplicaComponent {
             replica.id, leader: probe.leader, leaderEpoch: probe.position.leaderEpoch)
     }
 
-    /// Handles the leader's response to the probe; `RepairAnswer` decides what it means.
+    /// Handles the leader's response to the probe.
     func probeCompleted(_ delivery: FollowerDelivery) -> FollowerReceipt {
         // P9: a response counts only for the position and epoch that were requested.
         guard case .damaged(let corrupt, _, let probe?)? = replica.outage?.place,
@@ -187,7 +187,7 @@ package struct CorruptionRepair: ReplicaComponent {
             if !probe.isRefused {
                 update { _, probe in probe?.isRefused = true }
                 environment.logger.warning(
-                    "the leader does not show that it has what is damaged here, which is kept",
+                    "keeping the corrupt log: the leader has not shown that it has the records",
                     metadata: ["partition": "\(name)", "leader": "\(probe.leader)"])
             }
             return .failed
@@ -206,7 +206,7 @@ package struct CorruptionRepair: ReplicaComponent {
         guard let manager = replica.manager, manager.openings.begin() else { return }
         guard takeCorruptLog() != nil else { return manager.openings.end() }
         environment.logger.info(
-            "cutting off what is damaged, to fetch it again",
+            "truncating the corrupt log to refetch its records",
             metadata: ["partition": "\(name)", "from": "\(corrupt.offset)", "leader": "\(leader)"])
         manager.repair(replica, corrupt)
     }

@@ -2,9 +2,9 @@ package import DequeModule
 package import Essentials
 package import Replication
 
-/// What a replica has while it leads: made when a leader epoch begins, and gone with it.
+/// A leader's state for one leader epoch.
 ///
-/// A class, so that the core is changed where it is: a copy would copy what it knows of each follower.
+/// It is a class so that the core, with its per-follower state, is mutated in place.
 package final class LeadingReplica: @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 
@@ -18,19 +18,19 @@ package final class LeadingReplica: @unchecked Sendable {
     package var awaitingDisk = Deque<PendingWrite>()
     var earliestWriteDeadline = MonotonicTime.distantFuture
 
-    /// Up to where each follower had what it was last given.
+    /// The fetch offset of the last batches sent to each follower.
     var served: [NodeID: Offset] = [:]
-    /// Where the followers are, as they told last.
+    /// The followers' latest fetch state.
     private var followers: [FollowedPartition] = []
     var purges = PurgeGuard()
-    /// What is read from the disk for followers, one read each.
+    /// The disk reads for followers, at most one each.
     var followerReads: [NodeID: FollowerRead] = [:]
 
-    /// Calls whose records are deleted here, and perhaps not yet at every in-sync replica.
+    /// The DeleteRecords requests that are applied here, but perhaps not yet on every in-sync replica.
     var deletions: [PendingDeletion] = []
-    /// What brings committed batches to those who follow the partition inside this broker.
+    /// The feeds of the partition's listeners in this broker.
     var feeds: [PartitionFeed] = []
-    /// The transactions that may write; most partitions never see one.
+    /// The transactions that may write; lazy because most partitions never see one.
     private(set) lazy var admission = TransactionAdmission()
 
     init(_ core: PartitionLeader) {
@@ -39,7 +39,7 @@ package final class LeadingReplica: @unchecked Sendable {
 
     package var leaderEpoch: LeaderEpoch { core.leaderEpoch }
     package var highWatermark: Offset { core.highWatermark }
-    /// The end of what is committed; `nil` until it is known to be no smaller than any earlier answer.
+    /// The high watermark; `nil` until it is known to be no lower than any earlier leader's (P19).
     var latestOffset: Offset? { core.latestOffset }
 
     /// Compaction, here or at an earlier leader, has touched nothing at or above this offset.
@@ -47,7 +47,7 @@ package final class LeadingReplica: @unchecked Sendable {
     /// The high watermark alone is not enough: after a restart it is that of the last checkpoint.
     var purgeableEnd: Offset { max(core.highWatermark, core.epochStartOffset) }
 
-    /// Changes the core and returns what follows; `Replica.withLeader` carries that out.
+    /// Steps the core and returns the effects, which `Replica.withLeader` performs.
     func step(
         _ body: (inout PartitionLeader) -> [PartitionLeader.Effect]
     ) -> [PartitionLeader.Effect] {
@@ -56,18 +56,19 @@ package final class LeadingReplica: @unchecked Sendable {
 
     func startMoved(to start: Offset) { core.startMoved(to: start) }
 
-    // MARK: Those who wait
+    // MARK: Pending writes
 
-    /// Keeps `write` in its order until the high watermark has passed it, or this broker's disk has it.
+    /// Queues `write` in offset order until it is replicated or durable.
     func wait(_ write: PendingWrite, in queue: WriteQueue) {
-        // A repeated batch may end anywhere below.
+        // A duplicate batch may end at any earlier offset.
         let place = self[keyPath: queue].lastIndex { $0.end <= write.end }.map { $0 + 1 } ?? 0
         self[keyPath: queue].insert(write, at: place)
         earliestWriteDeadline = min(earliestWriteDeadline, write.deadline)
     }
 
-    /// Answers, in the order of their offsets, the writes that are now where they must be.
+    /// Acknowledges, in offset order, the writes whose `acks` is satisfied.
     func confirmWrites(below highWatermark: Offset) {
+        // P15: an acks=all response is sent only for records below the high watermark.
         while let write = awaitingReplicas.first, write.end <= highWatermark {
             awaitingReplicas.removeFirst()
             write.completion(.success(write.outcome))
@@ -81,12 +82,12 @@ package final class LeadingReplica: @unchecked Sendable {
         }
     }
 
-    /// Somebody waits until everything below `end` is committed.
+    /// Records that a write is waiting for the offsets below `end` to commit.
     func commitAwaited(to end: Offset, now: MonotonicTime) {
         core.commitAwaited(to: end, now: now)
     }
 
-    /// Takes out the writes whose time is up.
+    /// Removes and returns the writes that have timed out.
     func takeOverdueWrites(now: MonotonicTime) -> [PendingWrite] {
         let overdue =
             Array(awaitingReplicas.filter { $0.deadline <= now })
@@ -103,7 +104,7 @@ package final class LeadingReplica: @unchecked Sendable {
 
     package func follower(_ id: NodeID) -> FollowedPartition? { followers.first { $0.follower == id } }
 
-    /// Has a follower told of whatever comes, in place of what it told by an earlier stream.
+    /// Registers a follower for updates, replacing its entry from an earlier stream.
     func add(_ follower: FollowedPartition) {
         followers.removeAll { $0.follower == follower.follower }
         followers.append(follower)
@@ -113,12 +114,12 @@ package final class LeadingReplica: @unchecked Sendable {
         followers.removeAll { $0 === follower }
     }
 
-    /// When a follower was last known to run, and to have nothing to add to what it told.
+    /// Returns when the follower last confirmed that it is alive and that its reported position is current.
     func lastHeard(of follower: NodeID) -> MonotonicTime? {
         self.follower(follower)?.feed.stream.heardAt
     }
 
-    /// The followers in the ISR that were heard of a moment ago, by id: others may be about to leave it.
+    /// Returns the in-sync followers with recent contact, sorted by id; the others may be about to leave the ISR.
     package func followersInTouch(now: MonotonicTime) -> [NodeID] {
         core.assignment.isr.filter { follower in
             lastHeard(of: follower).map { now - $0 < Self.longestSilence } ?? false
@@ -127,7 +128,7 @@ package final class LeadingReplica: @unchecked Sendable {
 
     private static let longestSilence = Duration.seconds(2)
 
-    /// Has it looked for what is new for the followers.
+    /// Schedules a check for data to send to each follower.
     func wakeFollowers() {
         for follower in followers { follower.newsArrived() }
     }
@@ -136,26 +137,26 @@ package final class LeadingReplica: @unchecked Sendable {
         for follower in followers { follower.highWatermarkMoved() }
     }
 
-    /// The metadata have made the core forget what some followers told: they are asked to tell it again.
+    /// Asks the followers whose progress the core has reset after a metadata change to report it again.
     func askForgottenFollowers() {
         for follower in followers where !core.hasHeard(of: follower.follower) {
             follower.newsArrived()
         }
     }
 
-    /// Another epoch begins, or none: the followers that wait are told so.
+    /// Wakes the waiting followers at the end of the leader epoch, so that they get an error.
     func endFollowers() {
         wakeFollowers()
         followers = []
     }
 }
 
-/// What a replica has while it follows: made when a leader epoch begins, and gone with it.
+/// A follower's state for one leader epoch.
 package final class FollowingReplica: @unchecked Sendable {
     // Sendable: used on the replica's event loop only.
 
     var core: PartitionFollower
-    /// What was last logged as the reason why nothing is replicated.
+    /// The reason for the last logged replication failure.
     var lastComplaint: String?
 
     init(_ core: PartitionFollower) {

@@ -6,12 +6,10 @@ import Storage
 
 /// Retries a log that is unreadable, that could not be opened, or whose log directory has failed.
 ///
-/// S15: an I/O error says nothing about the bytes on the disk. So it never leads to the corruption marker, to
-/// `DATA_LOSS`, or to advice to delete records. Readers get a retriable error, and the replica keeps rereading the file.
-///
-/// A bad sector must heal too. After `maxFailedReads` in a row the replica gives up the unreadable records, but only
-/// through `CorruptionRepair`, which truncates nothing until a live leader has shown that it has them. If the partition
-/// loses its leader before that, the replica goes back to retrying.
+/// S15: an I/O error says nothing about the bytes on disk, so it never leads to the corruption marker, `DATA_LOSS` or
+/// advice to delete records. Readers get a retriable error while the replica rereads the file. After `maxFailedReads`
+/// failures in a row, as with a bad sector, `LogRepairer` takes over. It truncates nothing until a live leader has
+/// shown that it has the records, and the retries resume if the partition loses its leader first.
 ///
 /// S16: `ReplicaDisks.reopen` brings a failed directory back, and `AbandonedLog` decides which records are kept.
 struct LogReopener: ReplicaComponent {
@@ -50,9 +48,7 @@ struct LogReopener: ReplicaComponent {
 
     // MARK: Reopening
 
-    /// Abandons the log if it is open in `disk`, which has failed.
-    ///
-    /// A log that a storage thread holds is abandoned when that thread returns it.
+    /// Abandons the log if it is open in the failed `disk`; a log that a storage thread holds is abandoned on return.
     func directoryFailed(_ disk: ReplicaDisk, _ error: LogError) {
         guard let held = replica.repair.corruptLog?.opened ?? replica.opened, held.disk === disk
         else { return }
@@ -70,19 +66,19 @@ struct LogReopener: ReplicaComponent {
         reopenLater()
     }
 
-    /// Opens the log again after a backoff.
+    /// Reopens the log after a backoff.
     func reopenLater() {
         eventLoop.scheduleTask(in: backOff()) {
             guard let manager = replica.manager, case .unopened(let damage)? = replica.outage?.place
             else { return }
             let abandoned = replica.reopenState.abandoned
             let leads = assignment?.leader == environment.nodeID
-            // Followers may hold records of this leader epoch that the reopened log lacks. Leading on in it would
-            // put other records at the same offset and epoch, which no follower could detect (P6). So the log stays
-            // closed until the controller has ended the epoch, which it does when it receives the offline report.
+            // S16: never keep leading in the epoch of the failure. Followers may hold records that the reopened log
+            // lacks, and would not detect others at the same offset and epoch (P6). The controller ends the epoch when
+            // it receives the offline report.
             if abandoned != nil, leads { return reopenLater() }
             replica.updateOutage(.away(damage))
-            // S15: the log may end at an unreadable batch only if another broker leads, to serve the rest again.
+            // S15: the log may end at an unreadable batch only if another broker leads and can resend the rest.
             let givesUp = failures >= Self.maxFailedReads && assignment?.leader != nil && !leads
             let recovery = RecoveryOptions(failsIfUnreadable: !givesUp, abandoned: abandoned)
             manager.controlLoop.execute {
@@ -91,7 +87,7 @@ struct LogReopener: ReplicaComponent {
         }
     }
 
-    /// Closes a log that was waiting for a repair because of `error`, and retries to open all of it.
+    /// Closes a log that was waiting for a repair because of `error`, and retries opening all of it.
     func reopenUnreadableLog(after error: LogError) {
         guard let manager = replica.manager, manager.openings.begin() else { return }
         guard let log = replica.repair.takeCorruptLog()?.opened.log else {
@@ -119,7 +115,7 @@ struct LogReopener: ReplicaComponent {
         replica.reopenState.isRetryingRead = true
         environment.unreadableLogs.set(error, for: name)
         environment.logger.warning(
-            "a log is unreadable for now; retrying",
+            "a log is temporarily unreadable; retrying",
             metadata: ["partition": "\(name)", "error": "\(error)"])
         let file = UnreadableFile(cause, in: opened.disk.directory.fileSystem)
         reread(file, of: opened.log, after: error, failures: 1)

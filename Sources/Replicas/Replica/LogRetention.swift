@@ -12,10 +12,10 @@ struct PendingDeletion {
     var completion: (Result<Offset, Failure>) -> Void
 }
 
-/// Advances a replica's log start offset: by retention or on request on the leader, and after the leader on a follower.
+/// Advances the log start offset: on a leader by retention or DeleteRecords, on a follower to match the leader.
 ///
-/// One advance runs at a time. It waits until the log is durable up to the new start, checkpoints the start on a storage
-/// thread, applies it on the event loop, and then deletes the segments on a storage thread.
+/// One advance runs at a time. It waits until the log is durable up to the new start, checkpoints the start on a
+/// storage thread, applies it on the event loop, and then deletes the segments on a storage thread.
 package struct LogRetention: ReplicaComponent {
     fileprivate struct Request {
         var start: Offset
@@ -45,9 +45,7 @@ package struct LogRetention: ReplicaComponent {
 
     // MARK: Retention
 
-    /// Deletes the segments that exceed the topic's retention limits.
-    ///
-    /// - Parameter wallClock: milliseconds since 1970.
+    /// Deletes the segments that exceed the topic's retention limits at `wallClock`, in milliseconds since 1970.
     func enforce(wallClock: Int64) {
         eventLoop.preconditionInEventLoop()
         do throws(LogError) {
@@ -58,6 +56,7 @@ package struct LogRetention: ReplicaComponent {
         guard let opened = replica.inService, let leader, !replica.retentionState.isScanning,
             let policy = replica.settings.retention, !policy.removesNothing
         else { return }
+        // S10: retention removes only segments below the high watermark.
         let scan = opened.log.survey(below: leader.highWatermark)
         guard !scan.isEmpty else { return }
         replica.retentionState.isScanning = true
@@ -82,7 +81,7 @@ package struct LogRetention: ReplicaComponent {
             if !log.isOutdated(scan) { replica.storageFailed(error) }
             guard replica.offlineReason == nil else { return }
             environment.logger.warning(
-                "can't tell what is too old, trying again later",
+                "the retention check failed; retrying later",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
         }
     }
@@ -107,7 +106,7 @@ package struct LogRetention: ReplicaComponent {
             start: start, deadline: shard.now + timeout, completion: completion)
         advanceStart(to: start) { result in
             if case .failure(let error) = result {
-                let message = "the records of \(name) are not deleted: \(error)"
+                let message = "the records of \(name) were not deleted: \(error)"
                 return completion(.failure(Failure(error.code, message)))
             }
             guard let leader else { return completion(.failure(replica.unavailable())) }
@@ -122,7 +121,7 @@ package struct LogRetention: ReplicaComponent {
         guard replica.settings.retention != nil else {
             throw Failure(
                 .policyViolation,
-                "the cleanup.policy of '\(replica.topic)' is compact alone; records can be deleted only where"
+                "the cleanup.policy of '\(replica.topic)' is compact only; records can be deleted only if"
                     + " it includes delete")
         }
         let latest = try replica.latestOffset()
@@ -149,8 +148,8 @@ package struct LogRetention: ReplicaComponent {
         for deletion in takeDeletions(of: leader, where: { $0.deadline <= now }) {
             let error = Failure(
                 .requestTimedOut,
-                "the records of \(name) are deleted on its leader, but not yet on every in-sync replica;"
-                    + " that follows by itself")
+                "the records of \(name) are deleted on the leader, but not yet on every in-sync replica;"
+                    + " the deletion continues in the background")
             deletion.completion(.failure(error))
         }
     }
@@ -240,7 +239,7 @@ package struct LogRetention: ReplicaComponent {
         guard log.logStartOffset > old else { return endAdvance(.failure(.closed)) }
         replica.logStartAdvanced(to: log.logStartOffset)
         environment.logger.info(
-            "the log starts later",
+            "advanced the log start offset",
             metadata: [
                 "partition": "\(name)", "from": "\(old)", "to": "\(log.logStartOffset)",
                 "segments": "\(retired?.count ?? 0)", "bytes": "\(retired?.byteCount ?? 0)",
@@ -261,7 +260,7 @@ package struct LogRetention: ReplicaComponent {
                 replica.reportFetchPosition()
             }
             environment.logger.warning(
-                "the log start could not be moved",
+                "failed to advance the log start offset",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
         }
         for request in ended { request.completion(result) }
@@ -287,7 +286,7 @@ package struct LogRetention: ReplicaComponent {
             } catch {
                 // Recovery removes the files at the next start.
                 environment.logger.error(
-                    "can't \(what) old segments",
+                    "failed to \(what) old segments",
                     metadata: ["partition": "\(name)", "error": "\(error)"])
             }
         }

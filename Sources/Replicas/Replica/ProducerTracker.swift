@@ -7,14 +7,13 @@ import Storage
 import Synchronization
 import Transactions
 
-/// When a replica forgets producers that have been idle for long.
+/// Decides when a replica expires idle producers.
 ///
-/// An idle producer is one whose newest timestamp is older than `expiration` and that has appended
-/// nothing for as long, as far back as this process has seen. So no clock that steps, and no timestamp that
-/// a client makes up, lets an active producer be forgotten; and a restart does not keep idle ones for
-/// ever. For a while, replicas may differ in which idle producers they still know.
+/// A producer is idle if its newest timestamp is older than `expiration`, and this process has not seen it append for
+/// as long. So neither a clock step nor a client's timestamp expires an active producer, and restarts do not keep idle
+/// ones forever. Replicas may expire a producer at different times.
 struct ProducerExpiry {
-    /// Where the log ended at some time.
+    /// The log end offset at a point in time.
     private struct Mark {
         var time: MonotonicTime
         var end: Offset
@@ -22,12 +21,11 @@ struct ProducerExpiry {
 
     let expiration: Duration
     private let interval: Duration
-    /// First the newest mark that is at least `expiration` old, or where the log ended when it was opened; then
-    /// all that were made since.
+    /// The newest mark that is at least `expiration` old (at first, the log end at opening), and all later ones.
     private var marks: [Mark]
     private(set) var nextPass: MonotonicTime
 
-    /// - Parameter end: where the log ends now; who has appended below may have been idle since then.
+    /// - Parameter end: the log end offset; producers that appended below it may already be idle.
     init(expiration: Duration, end: Offset, now: MonotonicTime) {
         self.expiration = expiration
         interval = max(.seconds(1), min(.seconds(3_600), expiration / 8))
@@ -35,10 +33,10 @@ struct ProducerExpiry {
         nextPass = now + interval
     }
 
-    /// Below which offset a producer's last batch has to lie now for it to count as idle.
+    /// Returns the offset below which a producer's last batch must be for the producer to count as idle.
     mutating func pass(now: MonotonicTime, end: Offset) -> Offset {
         nextPass = now + interval
-        // The log may have been cut.
+        // The log may have been truncated.
         for index in marks.indices { marks[index].end = min(marks[index].end, end) }
         marks.append(Mark(time: now, end: end))
         let old = marks.lastIndex { now - $0.time >= expiration } ?? 0
@@ -47,9 +45,7 @@ struct ProducerExpiry {
     }
 }
 
-/// Applies the limits on a partition's idempotent producers, and expires idle ones.
-///
-/// Their sequence numbers are in the log's `ProducerStates`.
+/// Limits a partition's idempotent producers and expires idle ones; their sequences are in `ProducerStates`.
 package struct ProducerTracker: ReplicaComponent {
     struct State {
         fileprivate var active: ActiveProducers
@@ -89,7 +85,7 @@ package struct ProducerTracker: ReplicaComponent {
 
     // MARK: Writes
 
-    /// Records that a client's batches were refused; see `RefusedBatches`.
+    /// Records that a client's batches were rejected; see `RejectedBatches`.
     package func refused(_ batches: ByteBuffer, of principal: Principal, with failure: Failure) {
         guard failure.code?.isRetriable == true,
             let header = try? RecordBatchHeader(batches, at: batches.readerIndex),
@@ -98,7 +94,7 @@ package struct ProducerTracker: ReplicaComponent {
         replica.producerState.refused.add(header, of: principal, now: shard.now)
     }
 
-    /// Refuses batches that would overtake a refused one, or exceed the principal's quota of producer ids.
+    /// Rejects batches that would overtake a rejected one, or exceed the principal's quota of producer ids.
     func admit(_ headers: [RecordBatchHeader], of principal: Principal) throws(Failure) {
         // T2: an unknown producer may start with any sequence, so the log would not notice the gap.
         if let header = headers.first,
@@ -108,8 +104,8 @@ package struct ProducerTracker: ReplicaComponent {
             // Every client retries this error, in the order of its batches.
             throw Failure(
                 .notEnoughReplicas,
-                "nothing was written to \(name): an earlier batch of producer \(header.producerID) may have been refused"
-                    + " a moment ago; retry that one first")
+                "nothing was written to \(name): an earlier batch of producer \(header.producerID) may have just been"
+                    + " rejected; retry that one first")
         }
         var new: Set<Int64> = []
         for header in headers where header.producerID >= 0 {
@@ -150,12 +146,12 @@ package struct ProducerTracker: ReplicaComponent {
         let count = log.expireProducers(before: cutoff, belowOffset: limit)
         guard count > 0 else { return }
         environment.logger.debug(
-            "forgot idle producers", metadata: ["partition": "\(name)", "count": "\(count)"])
+            "expired idle producers", metadata: ["partition": "\(name)", "count": "\(count)"])
     }
 
-    /// Frees the quota of idle producers, and evicts them while the broker knows too many; also on followers.
+    /// Frees the quota of idle producers, and evicts them while the broker has too many, on followers too.
     ///
-    /// A producer that retries during an outage appends nothing but is not idle, so the idle period restarts after one.
+    /// X5: an outage restarts the idle period, because a producer that is retrying appends nothing.
     private func evict(now: MonotonicTime) {
         updateCount()
         guard isAvailable, count > 0 || !replica.producerState.active.isEmpty else {

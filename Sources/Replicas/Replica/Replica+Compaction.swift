@@ -5,7 +5,7 @@ import NIOCore
 import Replication
 import Storage
 
-/// A log that could be compacted, as it was at some moment.
+/// A snapshot of a log that could be compacted.
 struct CompactionCandidate: Sendable {
     let replica: Replica
     var survey: CompactionSurvey
@@ -14,12 +14,9 @@ struct CompactionCandidate: Sendable {
     let purgeLimit: Offset
 }
 
-/// What a replica does for the compaction of its log.
-///
-/// Each replica compacts its own log, so that below the high watermark replicas may differ in records that
-/// have been superseded.
+/// Compaction: each replica compacts its own log, so replicas may differ in superseded records.
 extension Replica {
-    /// What there is to compact; `nil` for a topic that isn't compacted, or while the log can't be.
+    /// Returns the work for the cleaner; `nil` if the topic is not compacted or the log is unavailable.
     ///
     /// - Parameter wallClock: milliseconds since 1970.
     func compactionCandidate(wallClock: Int64) -> CompactionCandidate? {
@@ -31,11 +28,12 @@ extension Replica {
             storageFailed(error)
             guard self.log != nil else { return nil }
             environment.logger.warning(
-                "can't close a segment for compaction, trying again later",
+                "failed to roll a segment for compaction; retrying later",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
         }
-        // Only durable records take the place of others, and the topic may have no other reason to flush.
+        // Only durable records supersede others, and the topic may have no other reason to flush.
         if log.durableOffset < highWatermark { flusher.schedule() }
+        // S9: compaction stays below the last stable offset.
         let survey = log.compactionSurvey(
             below: log.lastStableOffset(highWatermark: highWatermark),
             committedEnd: highWatermark)
@@ -44,7 +42,7 @@ extension Replica {
             purgeLimit: leader?.purges.limit(brokers: shard.brokers, now: shard.now) ?? .max)
     }
 
-    /// Lets the log read from what was compacted; `nil` when that is of no use any more.
+    /// Swaps a compacted segment into the log; returns `nil` if the segment is obsolete.
     func install(_ segment: CompactedSegment) -> RetiredSegments? {
         eventLoop.preconditionInEventLoop()
         guard let log else { return nil }
@@ -54,23 +52,21 @@ extension Replica {
         } catch {
             storageFailed(error)
             environment.logger.error(
-                "can't put a compacted segment in place, trying again later",
+                "failed to install a compacted segment; retrying later",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
             return nil
         }
     }
 
-    /// The log is compacted up to `offset`.
     func compacted(to offset: Offset, _ survey: CompactionSurvey) {
         eventLoop.preconditionInEventLoop()
         log?.compacted(to: offset, survey)
     }
 
-    /// Compaction has met with an error; returns whether the replica is still in use, so that it is worth
-    /// reporting and trying again.
+    /// Handles a compaction error, and returns whether it should be reported and retried.
     func compactionFailed(_ survey: CompactionSurvey, _ error: LogError) -> Bool {
         eventLoop.preconditionInEventLoop()
-        // The files that were read may have been cut or removed meanwhile.
+        // The files may have been truncated or removed meanwhile.
         guard let log, !log.isOutdated(survey) else { return false }
         storageFailed(error)
         return offlineReason == nil

@@ -5,21 +5,20 @@ import Records
 import Replication
 import Storage
 
-/// What a leader answers one follower for one partition.
+/// A leader's fetch response to one follower for one partition.
 package struct FollowerAnswer: Sendable {
     enum Content: Sendable {
         case batches(ByteBuffer)
         case diverging(EpochEnd)
-        /// The follower has missed tombstones or markers that are purged, and must copy the whole log again.
+        /// The follower has missed purged tombstones or markers, and must copy the whole log again.
         case purged
         case failed(ErrorCode)
 
-        /// The records' bytes.
         var byteCount: Int {
             if case .batches(let bytes) = self { bytes.readableBytes } else { 0 }
         }
 
-        /// Whether there is nothing but a newer high watermark or log start.
+        /// Whether the response only updates the high watermark or the log start offset.
         var isEmpty: Bool {
             if case .batches(let bytes) = self { bytes.readableBytes == 0 } else { false }
         }
@@ -32,7 +31,7 @@ package struct FollowerAnswer: Sendable {
     var logStartOffset: Offset
     var hasMore: Bool
     var content: Content
-    /// What the follower had asked; see `FollowerWord`.
+    /// The id of the fetch that this responds to; see `FollowerUpdate`.
     var question: UInt64 = 0
 
     static func failure(_ id: TopicPartition, _ fetch: FollowerFetch, _ code: ErrorCode) -> Self {
@@ -43,7 +42,7 @@ package struct FollowerAnswer: Sendable {
 }
 
 extension Replica {
-    /// Takes note of what a follower says of itself; an answer only if it can't simply be served.
+    /// Records a follower's position; returns a response only if the fetch is rejected or the logs diverge.
     func followerFetched(_ fetch: FollowerFetch) -> FollowerAnswer? {
         eventLoop.preconditionInEventLoop()
         guard let log, let leader else {
@@ -77,7 +76,7 @@ extension Replica {
                 case .unknownLeaderEpoch: .unknownLeaderEpoch
                 case .notAReplica: .unknownTopicOrPartition
                 case .staleBrokerEpoch: .staleBrokerEpoch
-                // Kafka has no code for this; the follower tries again as with any other.
+                // Kafka has no code for this; the follower retries on any error.
                 case .unknownBrokerEpoch: .replicaNotAvailable
                 case .offsetOutOfRange: .offsetOutOfRange
                 }
@@ -87,13 +86,13 @@ extension Replica {
         }
     }
 
-    /// What there is for a follower that waits; `nil` while there is nothing.
+    /// Returns the response for a waiting follower, or `nil` while there is nothing to send.
     func news(for follower: FollowedPartition, maxBytes: Int) -> FollowerAnswer? {
         let fetch = follower.fetch
         guard let log, let leader, leader.follower(follower.follower) === follower else {
             return .failure(id, fetch, .notLeaderOrFollower)
         }
-        // What it told counts no longer, and it does not know: it is to tell it again.
+        // The core has reset this follower's progress; the error makes the follower report it again.
         guard leader.core.hasHeard(of: follower.follower) else {
             return .failure(id, fetch, .replicaNotAvailable)
         }
@@ -109,7 +108,7 @@ extension Replica {
         do throws(LogError) {
             guard let batches = try batches(for: fetch, of: leader, from: log, maxBytes: maxBytes)
             else {
-                // The read from the disk answers later; the high watermark need not wait for it.
+                // The records follow after the disk read; the high watermark need not wait for them.
                 return leader.highWatermark > fetch.highWatermark ? answer : nil
             }
             guard mayContinue(fetch, with: batches, from: leader) else {
@@ -122,21 +121,21 @@ extension Replica {
         } catch {
             storageFailed(error, readingAt: fetch.position)
             environment.logger.debug(
-                "can't read for a follower",
+                "failed to read for a follower",
                 metadata: ["partition": "\(name)", "error": "\(error)"])
             var failure = FollowerAnswer.failure(id, fetch, error.code)
-            // Where to start anew, should the offset be out of range.
+            // The follower restarts there if its offset is out of range.
             failure.logStartOffset = log.logStartOffset
             return failure
         }
         return answer
     }
 
-    /// P24: a follower passes a purged tombstone or marker only if its log cannot hold what that one hid.
+    /// P24: a follower passes a purged tombstone or marker only if its log cannot hold the records that it deleted.
     private func mayContinue(
         _ fetch: FollowerFetch, with batches: ReadBatches, from leader: LeadingReplica
     ) -> Bool {
-        // A corrupt replica, which asks without a high watermark, appends nothing before it has asked again.
+        // A repair probe has no high watermark, and its sender appends nothing before it has fetched again.
         guard fetch.position < leader.purgeableEnd, fetch.highWatermark >= 0,
             !BrokenRule.servePastPurge.isBroken
         else { return true }
@@ -152,9 +151,7 @@ extension Replica {
         }
     }
 
-    /// Verifies batches that are sent to a follower for the second time, because it may have rejected them.
-    ///
-    /// - Throws: if a batch is corrupt.
+    /// Checks the CRCs of batches that are resent to a follower, because it may have rejected them as corrupt.
     private func checkRepeated(
         _ fetch: FollowerFetch, _ bytes: ByteBuffer, by leader: LeadingReplica
     ) throws(LogError) {
@@ -218,7 +215,7 @@ extension Replica {
         read.suspended = SuspendedRead(step, from: opened, of: self, queue: ObjectIdentifier(self))
         { _ in
             leader.follower(follower)?.newsArrived()
-            // The follower may never ask for it again.
+            // The follower may never fetch the result.
             self.eventLoop.scheduleTask(in: FollowerRead.keptFor) {
                 if leader.followerReads[follower] === read {
                     self.forgetRead(for: follower, of: leader)
@@ -234,21 +231,17 @@ extension Replica {
     }
 }
 
-/// A disk read for a follower, which is kept until the follower can take its result.
-///
-/// `@unchecked Sendable`: used on the replica's event loop only.
+/// A disk read that is kept until the follower can take its result; used on the replica's event loop only.
 final class FollowerRead: @unchecked Sendable {
     let follower: NodeID
     let position: Offset
     let disk: ReplicaDisk
-    /// Whether it is for a replica that is being added.
+    /// Whether the read is for a replica that is being added.
     let isCopy: Bool
     var suspended: SuspendedRead<ReadBatches>?
 
-    /// The most that is read of one partition at once.
     static let maxBytes = 4 << 20
-    /// How many of a follower's there may be on one event loop from one disk, which bounds the memory they
-    /// take up; and as many again for replicas that are being added.
+    /// Bounds memory: the reads per follower, event loop and disk, plus as many for replicas that are being added.
     static let limit = 2
     static let keptFor = TimeAmount.seconds(10)
 

@@ -6,49 +6,48 @@ import Records
 import Replication
 import Storage
 
-/// A leader's answer for one partition, as the wire brought it.
+/// A leader's fetch response for one partition, together with the fetch that it responds to.
 struct FollowerDelivery: Sendable {
     typealias Content = FollowerAnswer.Content
 
     var replica: Replica
-    /// The number of the question that this answers.
     var question: UInt64
-    /// What had been asked.
+    /// The position that was fetched.
     var asked: PartitionFollower.Position
     var leaderEpoch: LeaderEpoch
     var fetchOffset: Offset
     var highWatermark: Offset
     var logStartOffset: Offset
-    /// The leader has more than it gave.
+    /// Whether the leader has more records than it sent.
     var hasMore: Bool
     var content: Content
-    /// Whether the leader is to hear when the records' bytes are appended.
+    /// Whether the bytes count against the flow control window until they are appended.
     var isCounted = false
 }
 
-/// What became of a delivery.
+/// The result of applying a `FollowerDelivery`.
 enum FollowerReceipt {
-    /// The replica is now here; `isUnsynced` if a flush or a new log start has to follow.
+    /// The replica's new position; `isUnsynced` if a flush or an advance of the log start offset is pending.
     case moved(PartitionFollower.Position, isUnsynced: Bool)
-    /// Nothing changed, or the replica follows no longer in that epoch.
+    /// Nothing changed, or the replica no longer follows in that epoch.
     case ignored
-    /// Ask again, but not at once.
+    /// Fetch again after a backoff.
     case failed
-    /// There is no room for what the leader has.
+    /// The disk is full.
     case full
 }
 
 extension Replica {
-    /// Carries out a leader's answer.
+    /// Applies a leader's fetch response.
     func receive(_ delivery: FollowerDelivery) -> FollowerReceipt {
         eventLoop.preconditionInEventLoop()
         switch phase {
         case .offline: return repair.probeCompleted(delivery)
-        // The log is moved, or cut; the leader is asked again.
+        // The log is being moved or truncated.
         case .paused: return .failed
         case .opening, .closed: return .ignored
         case .open(let opened, .following(let follower)):
-            // Otherwise it is the answer to an earlier epoch's question.
+            // P9: ignore a response to a fetch of an earlier leader epoch.
             guard follower.leaderEpoch == delivery.asked.leaderEpoch else { return .ignored }
             return receive(delivery, for: follower, opened)
         case .open: return .ignored
@@ -68,7 +67,7 @@ extension Replica {
         if opened.disk.isFull, case .batches(let bytes) = delivery.content,
             bytes.readableBytes > 0
         {
-            // Following the leader's log start deletes records here, which makes room.
+            // Adopting the leader's log start offset frees space.
             _ = retention.follow(leaderStart: delivery.logStartOffset)
             return .full
         }
@@ -92,20 +91,20 @@ extension Replica {
         }
     }
 
-    /// In the same leader epoch a replica that is being added comes into the ISR, and may fall out of it again.
+    /// Updates the fetcher's throttling, because a new replica can join and leave the ISR within one leader epoch.
     func tellWhetherCopying() {
         guard let follower, let assignment else { return }
         environment.fetchers.update(
             id, leader: follower.leader, isCopying: assignment.isCopying(environment.nodeID))
     }
 
-    /// The log could not do what the leader's answer asks for.
+    /// Handles a storage error while applying a fetch response.
     @discardableResult
     func followingFailed(_ error: LogError) -> StorageVerdict {
         let verdict = storageFailed(error)
         // A full disk is logged when it becomes full.
         if offlineReason == nil, verdict != .noRoom {
-            complain("can't replicate, trying again", "\(error)")
+            complain("replication failed; retrying", "\(error)")
         }
         return verdict
     }
@@ -118,7 +117,7 @@ extension Replica {
             return .outOfRange
         case .failed(let code):
             environment.logger.debug(
-                "the leader does not serve us",
+                "the leader rejected the fetch",
                 metadata: ["partition": "\(name)", "error": "\(code.name)"])
             return nil
         case .batches(let bytes):
@@ -132,7 +131,7 @@ extension Replica {
         }
     }
 
-    /// What the core must know of the batches; the log checks their checksums.
+    /// Summarizes the batches for the core; the log checks their CRCs (P10).
     private static func summary(
         of bytes: ByteBuffer
     ) throws(RecordError) -> PartitionFollower.Batches {
@@ -191,6 +190,7 @@ extension Replica {
                 settings.compaction != nil
                 && end < max(follower.highWatermark, log.firstDirtyOffset)
             return cut(mayLackRecords ? .restart(at: log.logStartOffset) : .truncate(to: end))
+        // P7: followers truncate where the leader epochs diverge, never to the high watermark.
         case .restart(let start):
             return cut(.restart(at: start))
         }
@@ -218,10 +218,10 @@ extension Replica {
     }
 
     private func refuse(_ reason: String) {
-        complain("the leader's batches are refused and will be fetched again", reason)
+        complain("rejected the leader's batches; fetching them again", reason)
     }
 
-    /// Logs what keeps the replica from following: once, until something is appended or the reason changes.
+    /// Logs a replication failure, once until an append succeeds or the reason changes.
     private func complain(_ message: Logger.Message, _ reason: String) {
         guard follower?.lastComplaint != reason else { return }
         follower?.lastComplaint = reason

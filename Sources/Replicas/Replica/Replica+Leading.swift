@@ -5,9 +5,9 @@ import Records
 import Replication
 package import Storage
 
-/// A write that is appended and waits for its answer.
+/// An appended write that waits for its acknowledgement.
 package struct PendingWrite {
-    /// How long a write waits for its acknowledgement, unless its request sets a timeout.
+    /// The timeout of a write whose request sets none.
     package static let defaultTimeout = Duration.seconds(30)
 
     /// The records' end, exclusive.
@@ -20,11 +20,10 @@ package struct PendingWrite {
 extension Replica {
     // MARK: Writing
 
-    /// Checks and appends batches; answers when `acks` is satisfied, has failed, or takes too long.
+    /// Validates and appends batches, and completes when `acks` is satisfied, fails or times out.
     ///
-    /// On the replica's event loop, as is `completion`. What one connection sends is appended in its order.
-    /// - Parameter onTicket: called if the batches are unpacked on another thread first, with what cancels
-    ///   that.
+    /// Runs on the replica's event loop, as does `completion`. The writes of one connection are appended in order.
+    /// - Parameter onTicket: receives a handle for cancellation if the batches are validated on a worker thread.
     package func produce(
         _ batches: ByteBuffer, from connection: ObjectIdentifier, acks: Acknowledgement,
         timeout: Duration, terms: WriteTerms = WriteTerms(),
@@ -54,7 +53,7 @@ extension Replica {
         var rules = settings.appendRules(at: wallClock)
         rules.maxDecompressedBytes = min(rules.maxDecompressedBytes, environment.workers.maxBytes)
         do throws(Failure) {
-            // What can't be written anyway is not worth unpacking.
+            // Fail before decompressing batches that cannot be written anyway.
             let target = try writable(acks)
             if !appends.isValidating(for: connection),
                 let checked = try Self.checked({ () throws(RecordError) in
@@ -85,7 +84,7 @@ extension Replica {
                 do throws(Failure) {
                     guard let result else {
                         throw Failure(
-                            .requestTimedOut, "nothing was written: the call was given up")
+                            .requestTimedOut, "nothing was written: the request was cancelled")
                     }
                     try write(
                         try result.get(), to: try writable(acks), at: wallClock, acks: acks,
@@ -111,7 +110,7 @@ extension Replica {
         }
     }
 
-    /// Appends what has been checked.
+    /// Appends validated batches.
     private func write(
         _ checked: (batches: ByteBuffer, headers: [RecordBatchHeader]),
         to target: (log: Log, leader: LeadingReplica), at wallClock: Int64, acks: Acknowledgement,
@@ -128,7 +127,7 @@ extension Replica {
         confirm(write, acks: acks, as: target.leader)
     }
 
-    /// Answers a write that has been appended when `acks` is satisfied, and sees to it that this will be so.
+    /// Starts the replication and flush of an appended write, and acknowledges it once `acks` is satisfied.
     func confirm(_ write: PendingWrite, acks: Acknowledgement, as leading: LeadingReplica) {
         switch acks {
         case .none:
@@ -140,6 +139,7 @@ extension Replica {
                 wait(write, in: \.awaitingDisk)
             }
         case .all:
+            // P15: acks=all is acknowledged only below the high watermark.
             if write.end <= highWatermark || BrokenRule.acknowledgeAppended.isBroken {
                 write.completion(.success(write.outcome))
             } else {
@@ -147,12 +147,12 @@ extension Replica {
                 wait(write, in: \.awaitingReplicas)
             }
         }
-        // Last, so that a write that can be answered at once is not held up.
+        // Last, so that an immediate acknowledgement is not delayed.
         leader?.wakeFollowers()
         flusher.recordsAppended()
     }
 
-    /// The log, if this broker leads and `acks` can be had.
+    /// Returns the log, if this broker leads and can satisfy `acks`.
     func writable(
         _ acks: Acknowledgement
     ) throws(Failure) -> (log: Log, leader: LeadingReplica) {
@@ -160,12 +160,13 @@ extension Replica {
         switch acks {
         case .none, .leader: break
         case .all:
+            // P16: no acks=all below min ISR. Nothing is appended yet, so the write certainly fails.
             if leader.core.isBelowMinISR {
                 if inService.disk.isFull { throw noRoom() }
                 throw Failure(
                     .notEnoughReplicas,
                     "\(name) has \(leader.core.assignment.isr.count) in-sync replicas and acks=all needs"
-                        + " \(leader.core.effectiveMinISR); nothing was written, try again when more are back"
+                        + " \(leader.core.effectiveMinISR); nothing was written, retry when more are in sync"
                 )
             }
         }
@@ -193,7 +194,7 @@ extension Replica {
                     $0.appended(to: end, lastHeard: leader.lastHeard, now: shard.now)
                 }
             } else {
-                // In the log, but perhaps not committed yet.
+                // T1: a duplicate is not appended again, but it may not be committed yet.
                 end = admission.endOffset ?? end
             }
         } catch {
@@ -210,27 +211,23 @@ extension Replica {
             deadline: shard.now + timeout, completion: completion)
     }
 
-    // MARK: Records of this broker's own
+    // MARK: Writes of coordinators
 
-    /// Where a coordinator inside this broker can write now.
-    ///
-    /// - Throws: why it can't, be it for a moment or until more replicas are in sync.
+    /// Returns the log if a coordinator in this broker can append now, and otherwise throws the reason.
     @discardableResult
     package func checkWritable() throws(Failure) -> (log: Log, leader: LeadingReplica) {
         let target = try writable(.all)
         if inService?.disk.isFull == true { throw noRoom() }
         guard appends.isReady(target.log) else {
             throw Failure(
-                .leaderNotAvailable, "the end of \(name) is being read; try again in a moment")
+                .leaderNotAvailable, "the active segment of \(name) is being loaded; retry shortly")
         }
         return target
     }
 
-    /// Appends a batch that this broker has made itself, so that it need not be checked.
+    /// Appends a batch that this broker has built, without validation, and returns its end offset.
     ///
-    /// It is committed once the high watermark has passed its end.
-    /// - Returns: the end, exclusive.
-    /// - Throws: why nothing was appended.
+    /// The batch is committed once the high watermark reaches that offset. If this throws, nothing was appended.
     package func append(own batch: ByteBuffer) throws(Failure) -> Offset {
         let target = try checkWritable()
         let header = try Self.checked { () throws(RecordError) in
@@ -251,15 +248,14 @@ extension Replica {
 
     private func wait(_ write: PendingWrite, in queue: LeadingReplica.WriteQueue) {
         guard let leader else {
-            // What was appended has made the replica unusable.
+            // The append has taken the replica offline.
             return write.completion(.failure(leaderLost()))
         }
         leader.wait(write, in: queue)
         timer.arm()
     }
 
-    /// Gives up on the writes that wait for other replicas, and if `alsoAwaitingDisk` on those that wait for
-    /// this broker's disk.
+    /// Fails the writes that wait for replication and, if `alsoAwaitingDisk`, those that wait for a flush.
     func failWrites(
         of leader: LeadingReplica, _ error: Failure, alsoAwaitingDisk: Bool
     ) {
@@ -272,12 +268,12 @@ extension Replica {
         for write in failed { write.completion(.failure(error)) }
     }
 
-    /// What a write is told that this broker has appended as a leader that it is no longer.
+    /// Returns the error for a write that was appended before this broker lost the leadership.
     func leaderLost() -> Failure {
         Failure(
             .notEnoughReplicasAfterAppend,
-            "\(name) got another leader, or none, before enough replicas had confirmed the records;"
-                + " whether they remain is unknown", currentLeader: currentLeader)
+            "the leader of \(name) changed or went offline before enough replicas had confirmed the records;"
+                + " the outcome of the write is unknown", currentLeader: currentLeader)
     }
 
     func failOverdueWrites(of leader: LeadingReplica, now: MonotonicTime) {
@@ -285,8 +281,8 @@ extension Replica {
         guard !overdue.isEmpty else { return }
         let error = Failure(
             .requestTimedOut,
-            "the records are appended to \(name), but not enough replicas confirmed them in time;"
-                + " whether they remain is unknown")
+            "the records were appended to \(name), but not enough replicas confirmed them in time;"
+                + " the outcome of the write is unknown")
         for write in overdue { write.completion(.failure(error)) }
     }
 }

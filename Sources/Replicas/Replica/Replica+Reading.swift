@@ -4,14 +4,11 @@ import NIOCore
 import Replication
 package import Storage
 
-/// What clients read: at the partition's leader, or at a follower if they ask for that (KIP-392).
+/// Client reads, from the leader or, on request, from a follower (KIP-392).
 ///
-/// A follower gives out what it knows to be committed. Where that ends it lets its readers wait as a leader does, but
-/// only while it is sure to hear of whatever comes next.
+/// A follower serves what it knows to be committed, and lets readers wait only while it is sure to receive new records.
 extension Replica {
-    /// The epoch in which this replica serves clients now; `nil` if it doesn't.
-    ///
-    /// - Parameter byFollower: whether the client reads from a follower, too.
+    /// Returns the epoch in which this replica serves clients, if it does; `byFollower` allows a follower to serve.
     package func servingEpoch(byFollower: Bool) -> LeaderEpoch? {
         leader?.leaderEpoch ?? (byFollower ? follower?.leaderEpoch : nil)
     }
@@ -21,15 +18,13 @@ extension Replica {
         guard let latest = leader?.latestOffset else {
             throw Failure(
                 .offsetNotAvailable,
-                "the new leader of \(name) does not yet know how far its records are committed;"
-                    + " try again in a moment")
+                "the new leader of \(name) does not know its high watermark yet;"
+                    + " retry shortly")
         }
         return latest
     }
 
-    /// Returns the high watermark for a client that wants to read.
-    ///
-    /// - Throws: why this replica can't serve it.
+    /// Returns the high watermark, or throws if this replica cannot serve the client.
     package func committedEnd(
         byFollower: Bool, currentLeaderEpoch: LeaderEpoch?
     ) throws(Failure) -> Offset {
@@ -41,7 +36,7 @@ extension Replica {
         return highWatermark
     }
 
-    /// The end, exclusive, of what clients may read.
+    /// Returns the exclusive end of what clients may read; P13: the high watermark or the last stable offset.
     package func readableEnd(_ isolation: ReadIsolation) -> Offset {
         guard let log else { return 0 }
         switch isolation {
@@ -60,7 +55,7 @@ extension Replica {
             throw unavailable()
         }
         try check(currentLeaderEpoch, against: leaderEpoch)
-        // Only a leader knows that there is no such offset.
+        // Only the leader can tell that an offset is out of range.
         if leader == nil, offset > highWatermark { throw isBehind(offset) }
         guard offset >= log.logStartOffset, offset <= log.logEndOffset else {
             throw Failure(
@@ -71,9 +66,9 @@ extension Replica {
         return log
     }
 
-    // MARK: Those who wait
+    // MARK: Waiting readers
 
-    /// Calls `body` once, when the high watermark is past `offset` or the replica has another role.
+    /// Calls `body` once, when the high watermark passes `offset` or the replica's role changes.
     package func whenReadable(beyond offset: Offset, _ body: @escaping () -> Void) -> WaitToken {
         eventLoop.preconditionInEventLoop()
         let token = WaitToken(offset: offset, body: body)
@@ -85,50 +80,50 @@ extension Replica {
         return token
     }
 
-    /// Wakes the readers that wait for what lies below `highWatermark`; all of them if that is `nil`.
+    /// Wakes the readers that wait at an offset below `highWatermark`, or all readers if it is `nil`.
     func wakeReaders(below highWatermark: Offset?) {
         guard !readers.tokens.isEmpty else { return }
         for reader in readers.takeDue(below: highWatermark) { reader.fire() }
     }
 
-    // MARK: What followers can't know
+    // MARK: Stale followers
 
-    /// Why this follower may not hear of what is committed next; `nil` while it does, and for a leader.
+    /// Returns an error if this follower may miss new commits; always `nil` on a leader.
     ///
-    /// - Parameter isUnconfirmed: no controller has confirmed this broker for a session.
+    /// - Parameter isUnconfirmed: whether no controller has confirmed this broker within the session timeout.
     package func doubt(now: MonotonicTime, isUnconfirmed: Bool) -> Failure? {
         guard leader == nil, let follower, let assignment else { return nil }
         let reason: String
         if isUnconfirmed {
-            reason = "has lost touch with the controllers"
+            reason = "has lost contact with the controllers"
         } else if !assignment.isr.contains(environment.nodeID) {
             reason = "is not in sync"
         } else if environment.fetchers.silence(of: follower.leader, now: now) > Self.leaderPatience
         {
-            reason = "has lost touch with the leader"
+            reason = "has lost contact with the leader"
         } else {
             return nil
         }
         return Failure(
             .offsetNotAvailable,
             "the replica of \(name) on broker \(environment.nodeID) \(reason): there may be newer records;"
-                + " go on at the leader, broker \(follower.leader)",
+                + " fetch from the leader, broker \(follower.leader)",
             currentLeader: currentLeader)
     }
 
-    /// A connection to the leader that is lost for no longer than this is no reason to send readers away.
+    /// How long a follower may be disconnected from its leader before it redirects readers.
     private static let leaderPatience = Duration.seconds(1)
 
-    /// What a follower tells a client that has read further elsewhere.
+    /// Returns a follower's error for a read beyond its high watermark.
     package func isBehind(_ offset: Offset) -> Failure {
         Failure(
             .offsetNotAvailable,
-            "the replica of \(name) on broker \(environment.nodeID) knows only what is below offset"
-                + " \(highWatermark) to be committed, not yet \(offset); go on at the leader",
+            "the replica of \(name) on broker \(environment.nodeID) has high watermark"
+                + " \(highWatermark), and cannot serve offset \(offset) yet; fetch from the leader",
             currentLeader: currentLeader)
     }
 
-    // MARK: Refusals
+    // MARK: Errors
 
     package func check(
         _ known: LeaderEpoch?, against epoch: LeaderEpoch
@@ -145,7 +140,7 @@ extension Replica {
             "\(name) is in leader epoch \(epoch) here, and \(known) is not known yet; try again")
     }
 
-    /// Why this replica can't do what only a leader can.
+    /// Returns the error for a request that only the leader can serve.
     package func unavailable() -> Failure {
         if let offlineReason {
             return Failure(
@@ -155,16 +150,17 @@ extension Replica {
         switch phase {
         case .opening, .paused:
             return Failure(
-                .leaderNotAvailable, "\(name) is still being recovered here; try again in a moment")
+                .leaderNotAvailable,
+                "\(name) is still being recovered on this broker; retry shortly")
         case .open, .offline, .closed:
             return Failure(
                 .notLeaderOrFollower,
-                "this broker does not lead \(name); refresh the metadata and go to its leader",
+                "this broker does not lead \(name); refresh the metadata and retry at the leader",
                 currentLeader: assignment?.leader == environment.nodeID ? nil : currentLeader)
         }
     }
 
-    /// Who leads by the newest metadata that are known here.
+    /// The leader according to this broker's latest metadata.
     package var currentLeader: CurrentLeader? {
         guard let assignment, let leader = assignment.leader, let address = shard.addresses[leader]
         else { return nil }
@@ -177,7 +173,7 @@ extension Replica {
 /// Clients that wait until a replica's high watermark has passed an offset.
 struct WaitingReaders {
     private(set) var tokens: [WaitToken] = []
-    /// When there are so many, those that have given up are removed.
+    /// The count at which cancelled waits are removed.
     private var limit = minLimit
     static let minLimit = 64
 
@@ -188,7 +184,7 @@ struct WaitingReaders {
         limit = max(Self.minLimit, tokens.count * 2)
     }
 
-    /// Takes out those that wait for what lies below `highWatermark`; all of them if that is `nil`.
+    /// Removes and returns the readers that wait at an offset below `highWatermark`, or all if it is `nil`.
     mutating func takeDue(below highWatermark: Offset?) -> [WaitToken] {
         var due: [WaitToken] = []
         var waiting: [WaitToken] = []

@@ -35,8 +35,8 @@ extension Replica {
 
     /// Handles metadata that is older than the log, as after the controllers were restored from a backup.
     ///
-    /// It is no longer known which replicas have all committed records, so nothing may be truncated. The replica
-    /// waits for a leader epoch later than its log's, which `millrace topic restore` creates.
+    /// It is unknown which replicas have all committed records, so nothing may be truncated. The replica waits for a
+    /// leader epoch later than its log's, which `millrace topic restore` creates.
     private func waitForLaterEpoch(
         than log: Log, _ assignment: PartitionAssignment, previousRole: ReplicaRole
     ) {
@@ -45,8 +45,8 @@ extension Replica {
         if case .aheadOfMetadata = previousRole { return }
         environment.logger.critical(
             """
-            the metadata are older than the log, and who has its newest records is not known: the replica \
-            is not used until `millrace topic restore \(topic)` has found the best log
+            the metadata is older than the log, so the replica with the newest records is unknown; this \
+            replica stays offline until `millrace topic restore \(topic)` has chosen the best log
             """,
             metadata: [
                 "partition": "\(name)", "logEpoch": "\(log.latestEpoch)",
@@ -224,8 +224,8 @@ extension Replica {
                     of: leader,
                     Failure(
                         .notEnoughReplicasAfterAppend,
-                        "the records are appended to \(name), but its in-sync replicas fell below"
-                            + " min.insync.replicas; whether they remain is unknown"),
+                        "the records were appended to \(name), but its in-sync replicas fell below"
+                            + " min.insync.replicas; the outcome of the write is unknown"),
                     alsoAwaitingDisk: false)
             case .propose(let proposal):
                 environment.proposals.send(proposal, of: self)

@@ -4,19 +4,18 @@ import NIOCore
 import Replication
 import Storage
 
-/// A replica whose disk is full: it takes no records, lets another lead if one can, and can still be read.
+/// A replica on a full disk rejects writes, hands over the leadership if it can, and stays readable.
 extension Replica {
     private var isFull: Bool { inService?.disk.isFull ?? false }
 
-    /// The disk has become full, or has room again.
+    /// Called when the disk becomes full, or has free space again.
     func roomChanged() {
         correctStanding()
-        // The fetcher would else ask again only after the pause for a full disk.
+        // Otherwise the fetcher would wait out its backoff for a full disk.
         if !isFull { reportFetchPosition() }
     }
 
-    /// Has the controller told if it takes this replica, whose log is in service, for offline or full when it is
-    /// not, or the other way round.
+    /// Reports the state of a replica in service if the metadata is wrong about it being offline or full.
     func correctStanding() {
         guard log != nil, !isAheadOfMetadata, let assignment else { return }
         let correction = assignment.correction(
@@ -24,32 +23,33 @@ extension Replica {
         if let correction { environment.reports.report(id, correction) }
     }
 
-    /// Why nothing is written; may be tried again where another replica can take over.
+    /// Returns the error for a write to a full disk, which is retriable if another replica can take over.
     func noRoom() -> Failure {
         let path = inService?.disk.directory.path ?? "its log directory"
         let reason =
-            "nothing was written to \(name): broker \(environment.nodeID) has no room left in \(path)"
+            "nothing was written to \(name): broker \(environment.nodeID) has no free space in \(path)"
         guard isLastHolder else {
             return Failure(
-                .kafkaStorageError, reason + "; another broker takes over, refresh the metadata")
+                .kafkaStorageError, reason + "; another broker is taking over, refresh the metadata"
+            )
         }
         return Failure(
             status: .failedPrecondition,
             reason
                 + ", and no other replica could lead: free some space there, or delete records with:"
-                + " millrace topic delete-records; then it goes on by itself")
+                + " millrace topic delete-records; writes then resume automatically")
     }
 }
 
 extension PartitionAssignment {
-    /// What the controller has to be told by a broker whose replica is in use; `nil` if it knows.
+    /// Returns the state that `broker` must report for its replica in service; `nil` if the metadata is right.
     ///
     /// - Parameter isLastHolder: whether no other replica could lead.
     func correction(
         by broker: NodeID, isFull: Bool, isLastHolder: Bool
     ) -> ReplicaReports.State? {
         let isMarked = offlineReplicas.contains(broker)
-        // A full disk is no reason to leave a partition without a leader: it can be read.
+        // A full replica can still serve reads, so it must not leave the partition without a leader.
         guard isFull, leader != nil else { return isMarked ? .online : nil }
         // As long as the replica is in sync, every write waits for it.
         return isr.contains(broker) && !isMarked && !isLastHolder ? .full : nil

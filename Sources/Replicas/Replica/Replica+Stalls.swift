@@ -6,7 +6,7 @@ extension Replica {
     /// The time that recovery may take beyond the timeout that should start it.
     private static let stallMargin = Duration.seconds(10)
 
-    /// What this replica, if it leads, is waiting for now; see `StallDetector`.
+    /// Returns what this replica is waiting for, if it leads; see `StallDetector`.
     func stallSamples(transactionTimeout: Duration) -> [StallDetector.Sample] {
         guard let leader, let log else { return [] }
         var samples: [StallDetector.Sample] = []
@@ -19,7 +19,7 @@ extension Replica {
         if let position = leader.feeds.compactMap(\.loadingPosition).min() {
             add(.coordinatorLoad, at: position, after: .zero)
         }
-        // The controller reports partitions below min ISR, where the high watermark is meant to stand still.
+        // Below min ISR the high watermark is not meant to advance, and the controller reports the partition.
         if leader.highWatermark < log.logEndOffset, !leader.core.isBelowMinISR {
             add(.highWatermark, at: leader.highWatermark, after: shard.maxReplicaLag)
         }
@@ -30,7 +30,7 @@ extension Replica {
         let assignment = leader.core.assignment
         guard assignment.isr.count < assignment.replicas.count else { return samples }
         let lags = leader.core.lags(now: shard.now)
-        // Replicas that are being added wait for their turn to copy.
+        // Replicas that are being added may be waiting for the replication throttle.
         for replica in assignment.replicas
         where !assignment.isr.contains(replica) && !assignment.addingReplicas.contains(replica)
             && shard.brokers[replica]?.isActive == true

@@ -4,9 +4,7 @@ import Replication
 package import Storage
 
 extension Replica {
-    /// Handles an error of this replica's log, as `StorageVerdict` decides.
-    ///
-    /// - Parameter offset: the record that could not be read, if known.
+    /// Handles an error of this replica's log; `offset` is the unreadable record, if known.
     @discardableResult
     func storageFailed(
         _ error: LogError, during work: StorageVerdict.Work = .use, readingAt offset: Offset? = nil
@@ -40,7 +38,7 @@ extension Replica {
         }
         return Failure(
             status: .dataLoss,
-            "records of \(name) can't be read, and no other replica has them: \(error)")
+            "records of \(name) are corrupt, and no other replica has them: \(error)")
     }
 
     /// Whether no other broker leads, and no other member of the ISR or ELR is active.

@@ -6,19 +6,19 @@ import Replication
 import Storage
 package import Transactions
 
-/// What a write asks for beside its records.
+/// The options and preconditions of a write.
 package struct WriteTerms: Sendable, Equatable {
-    /// The records are part of the open transaction of this transactional id.
+    /// The transactional id whose open transaction the records belong to.
     package var transactionalID: String?
-    /// The partition is added to the transaction if need be; else the producer has done that itself (KIP-890).
+    /// Whether the leader adds the partition to the transaction (KIP-890); otherwise the producer has done so.
     package var addsPartition = true
-    /// The leader numbers the records, which are one batch, as this producer's next ones.
+    /// If set, the leader assigns this producer's next sequence numbers to the records, which must be one batch.
     package var producer: ProducerEpoch?
-    /// Nothing is appended unless the log ends here.
+    /// The log end offset that the append requires.
     package var expectedEnd: Offset?
-    /// Nothing is appended unless this is the last sequence of `producer` in its epoch; -1 for none.
+    /// The last sequence of `producer` in its epoch that the append requires; -1 for none.
     package var expectedLastSequence: Int32?
-    /// Who is charged for producer ids that are new to the partition.
+    /// The principal that is charged for producer ids that are new to the partition.
     package var principal = Principal.anonymous
 
     package init(transactionalID: String? = nil, addsPartition: Bool = true, producer: ProducerEpoch? = nil, expectedEnd: Offset? = nil, expectedLastSequence: Int32? = nil, principal: Principal = Principal.anonymous) {
@@ -32,11 +32,11 @@ package struct WriteTerms: Sendable, Equatable {
 }
 
 extension Replica {
-    // MARK: Records of transactions
+    // MARK: Transactional writes
 
-    /// Calls `next` once the producer's coordinator has confirmed that this partition is in its open transaction.
+    /// Calls `next`, in order per producer, once the coordinator has confirmed that this partition is in the
+    /// transaction.
     ///
-    /// Writes of the same producer stay in their order.
     /// - Parameter askCoordinator: requests the number of the open transaction, unless the leader knows it already.
     package func enlist(
         _ producer: ProducerEpoch, of transactionalID: String,
@@ -51,7 +51,7 @@ extension Replica {
             askCoordinator(entry, ServiceCall(node: self, on: eventLoop, answered))
         } then: { [self] result in
             guard case .failure(let error) = result else { return next(nil) }
-            // Producers expect of a partition neither the errors of coordinators, nor that they are fenced for good.
+            // Producers do not expect coordinator errors or `PRODUCER_FENCED` from a partition.
             let code: ErrorCode =
                 switch error.code {
                 case .producerFenced: .invalidProducerEpoch
@@ -62,9 +62,7 @@ extension Replica {
         }
     }
 
-    /// Holds batches against the terms of their write, in the moment in which they are appended.
-    ///
-    /// - Returns: the batches, numbered if the terms ask for that.
+    /// Checks a write's preconditions just before the append, and assigns sequence numbers if `options` ask for that.
     func meet(
         _ terms: WriteTerms, _ batches: ByteBuffer, _ headers: [RecordBatchHeader], in log: Log,
         of leader: LeadingReplica
@@ -93,16 +91,16 @@ extension Replica {
             guard headers.count == 1,
                 let header = try? RecordBatchHeader(batches, at: batches.readerIndex)
             else {
-                throw Failure(.invalidRequest, "with `producer_id` a request has one batch")
+                throw Failure(.invalidRequest, "a request with `producer_id` must have one batch")
             }
             headers = [header]
         }
         for header in headers where header.isTransactional {
-            // T9: no coordinator would end it, so that the last stable offset would stay before it for ever.
+            // T9: no coordinator would end an unknown transaction, so the last stable offset would never advance.
             guard let transactionalID = terms.transactionalID else {
                 throw Failure(
                     .invalidTransactionState,
-                    "nothing was written to \(name): records of a transaction need its transactional id"
+                    "nothing was written to \(name): transactional records need a transactional id"
                 )
             }
             let entry = TransactionGate.Entry(
@@ -121,7 +119,7 @@ extension Replica {
 
     // MARK: Markers
 
-    /// Ends a transaction here; `completion` is called when that is committed.
+    /// Writes a transaction marker, and calls `completion` when it is committed.
     package func write(
         _ marker: Marker, in leaderEpoch: LeaderEpoch,
         completion: @escaping (Result<Void, Failure>) -> Void
@@ -132,10 +130,11 @@ extension Replica {
                 let (log, leader) = try writable(.all)
                 try check(leaderEpoch, against: leader.leaderEpoch)
                 guard marker.participant == .partition(id) else {
-                    throw Failure(.unknownTopicID, "\(name) is another topic of that name here")
+                    throw Failure(
+                        .unknownTopicID, "\(name) has a different topic id on this broker")
                 }
                 try append(marker, to: log, of: leader)
-                // Also for a marker that was there before: it may not be committed yet.
+                // Wait for a duplicate marker too: the first one may not be committed yet.
                 let write = PendingWrite(
                     end: log.logEndOffset,
                     outcome: ProduceOutcome(baseOffset: log.logEndOffset, count: 0),
@@ -150,6 +149,7 @@ extension Replica {
 
     private func append(_ marker: Marker, to log: Log, of leader: LeadingReplica) throws(Failure) {
         let producer = marker.decision.producer
+        // T8: a marker ends only the transaction that it was sent for, which the gate knows by number.
         guard
             leader.admission.gate.end(
                 producerID: producer.id, in: marker.participant, number: marker.number)
@@ -168,7 +168,7 @@ extension Replica {
                 $0.appended(to: offsets.upperBound, lastHeard: leader.lastHeard, now: shard.now)
             }
         } catch {
-            // A later epoch gets in only when nothing of an earlier one is open: this marker was written before.
+            // A later producer epoch is admitted only when no earlier transaction is open, so this is a duplicate.
             if case .producer(.staleEpoch) = error { return }
             if storageFailed(error) == .noRoom { throw noRoom() }
             throw Failure(error.code, "no marker was written to \(name): \(error)")
@@ -176,11 +176,11 @@ extension Replica {
     }
 }
 
-/// How a transaction has ended, for one of its participants.
+/// The outcome of a transaction, for one of its participants.
 package struct Marker: Sendable {
     package var participant: Participant
     package var decision: Decision
-    /// Of the transaction.
+    /// The number of the transaction.
     package var number: Int64
     package var coordinatorEpoch: Int32
 

@@ -5,11 +5,11 @@ import NIOCore
 import Replication
 import Storage
 
-/// What a leader's answer asks a follower's log to give up.
+/// A truncation that a fetch response requires of a follower.
 enum LogCut: Sendable {
-    /// All from this offset on.
+    /// Removes the records at and after the offset.
     case truncate(to: Offset)
-    /// All of it; the log goes on at this offset.
+    /// Removes all records, and restarts the log at the offset.
     case restart(at: Offset)
 
     func perform(on log: Log) throws(LogError) {
@@ -27,28 +27,27 @@ enum LogCut: Sendable {
     }
 }
 
-/// Cutting a log waits for the disk several times. So the replica lets go of it, a thread of its disk does
-/// the work, and the event loop goes on with its other partitions.
+/// Truncation blocks on the disk several times, so the replica pauses while a storage thread performs it.
 extension Replica {
-    /// Begins to cut the log; until it is back the leader is asked again, but not at once.
+    /// Starts the truncation; fetches are retried with a backoff until it completes.
     func cut(_ cut: LogCut) -> FollowerReceipt {
         guard case .paused(let opened, _) = pause() else { return .failed }
         environment.logger.info(
-            "truncating to what the leader has",
+            "truncating to match the leader",
             metadata: [
                 "partition": "\(name)", "from": "\(opened.log.logEndOffset)", "to": "\(cut.end)",
                 "highWatermark": "\(highWatermark)",
             ])
         opened.disk.threads.run { [self] in
             let result = Result { () throws(LogError) in try cut.perform(on: opened.log) }
-            // A disk that is full, or fails, is not asked again and again.
+            // Back off, so that a full or failing disk is not retried in a tight loop.
             let delay: TimeAmount = if case .success = result { .zero } else { .seconds(1) }
             eventLoop.scheduleTask(in: delay) { self.cutEnded(cut, opened, result) }
         }
         return .failed
     }
 
-    /// The log is back, cut or as it was; ends what `pause` has begun.
+    /// Resumes the paused replica after a truncation has succeeded or failed.
     private func cutEnded(_ cut: LogCut, _ opened: OpenedLog, _ result: Result<Void, LogError>) {
         eventLoop.preconditionInEventLoop()
         guard let manager else { return }
@@ -61,7 +60,7 @@ extension Replica {
             case .restart(let start):
                 follower.core.restarted(at: start, durableEnd: log.durableOffset)
             }
-            // Whoever waits for offsets that are gone would wait for ever.
+            // Waiters for truncated offsets would otherwise wait forever.
             flusher.releaseWaiters()
         }
         manager.opened(self, .success((.sound(opened), highWatermark)))
@@ -73,7 +72,7 @@ extension Replica {
         flushAndReport()
     }
 
-    /// C10: says which committed records an unclean election has cost.
+    /// C10: reports the committed records that an unclean election has lost.
     func noteLoss(of offsets: Range<Offset>, to follower: FollowingReplica) {
         environment.logger.error(
             "committed records are lost: the leader was elected without them",

@@ -8,9 +8,8 @@ package import Storage
 
 /// One partition's replica on this broker: its log, and the core that leads or follows.
 ///
-/// This file holds every change of `phase`. Metadata, storage threads and the controller cause those changes through
-/// `handle`. State that lasts for one leader epoch is in `LeadingReplica` or `FollowingReplica`, and all other state
-/// is private to a `ReplicaComponent`.
+/// Every change of `phase` is in this file; metadata, storage threads and the controller cause them through `handle`.
+/// State for one leader epoch is in `LeadingReplica` or `FollowingReplica`, all other state in a `ReplicaComponent`.
 package final class Replica: @unchecked Sendable {
     // Sendable: the constants are, and `manager` is never reassigned; the rest is used on `eventLoop` only.
 
@@ -67,9 +66,7 @@ package final class Replica: @unchecked Sendable {
 
     // MARK: High watermark
 
-    /// The end, exclusive, of what this replica knows to be committed.
-    ///
-    /// It reads the role's core, so it must not be used inside a step of that core.
+    /// The end of what this replica knows to be committed; it reads the core, so do not use it inside a step.
     package var highWatermark: Offset {
         switch phase.role {
         case .leading(let leader): leader.highWatermark
@@ -116,7 +113,7 @@ package final class Replica: @unchecked Sendable {
         enter(.open(inService, role))
     }
 
-    /// Takes a log from a storage thread, and applies the latest assignment.
+    /// Accepts a log from a storage thread, and applies the latest assignment.
     func open(_ opened: OpenedLog, highWatermark: Offset) {
         let log = opened.log
         let wasOffline: Bool
@@ -206,7 +203,7 @@ package final class Replica: @unchecked Sendable {
         let role = phase.role
         enter(.offline(ReplicaOutage(reason: reason, place: place)))
         environment.logger.error(
-            "replica offline: its log can't be used",
+            "replica offline: its log is unusable",
             metadata: ["partition": "\(name)", "reason": "\(reason)"])
         end(role)
         reportOutage()

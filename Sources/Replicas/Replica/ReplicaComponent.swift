@@ -3,14 +3,11 @@ import NIOCore
 import Replication
 import Storage
 
-/// One responsibility of a `Replica`, with state that only the component's own file can access.
+/// One responsibility of a `Replica`, with state that only its own file can access; used on the replica's event loop.
 ///
-/// A component is a handle that is created on each use. Its `State` is stored inline in the replica, so:
-/// - it costs no allocation and forms no reference cycle;
-/// - a callback that captures the component keeps the replica alive;
-/// - its methods are not `mutating`, and callbacks may reenter them.
-///
-/// Components are used on the replica's event loop only.
+/// A component is a handle that is created on each use, and its `State` is stored inline in the replica. So it costs no
+/// allocation and forms no reference cycle, a callback that captures it keeps the replica alive, and callbacks may
+/// reenter its methods, which are not `mutating`.
 protocol ReplicaComponent: Sendable {
     var replica: Replica { get }
 }

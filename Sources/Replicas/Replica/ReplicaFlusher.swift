@@ -6,8 +6,8 @@ import Storage
 
 /// Makes a replica's log durable, as its `flush.policy` requires.
 ///
-/// One flush runs at a time, and the next one covers everything that was appended meanwhile (group commit). The shard
-/// submits the flushes; the only result that the rest of the replica sees is `Replica.madeDurable`.
+/// One flush runs at a time, and the next covers everything appended meanwhile (group commit). The shard submits the
+/// flushes, and the rest of the replica sees only `Replica.madeDurable`.
 struct ReplicaFlusher: ReplicaComponent {
     struct State {
         /// Whether the shard calls `takeScheduled` at the end of this turn of the event loop.
@@ -102,7 +102,7 @@ struct ReplicaFlusher: ReplicaComponent {
         replica.flushState.isFlushing = false
         guard let log else { return }
         if case .failure(let error) = result {
-            // P1: the page cache may never reach the disk now, so nothing in it counts as durable.
+            // P1, S6: after a failed fsync the page cache may never reach the disk, so none of it counts as durable.
             replica.storageFailed(error, during: .flush)
             return
         }

@@ -2,28 +2,23 @@ import Essentials
 import Replication
 package import Storage
 
-/// Where a replica is between its creation and its end, with what it has there and nowhere else.
+/// The lifecycle of a replica; each case holds the state of that phase.
 ///
-/// *opening* → *open*, as soon as a storage thread has brought the log.
-/// *open* → *paused* → *open*, while the log is moved to another disk, or cut.
-/// Any of them → *offline*, when the log can't be used → *open*, when it can be again.
-/// Any of them → *closed*, at the end.
+/// - *opening* → *open* when a storage thread has opened the log.
+/// - *open* → *paused* → *open* while the log is moved to another disk or truncated.
+/// - Any phase → *offline* when the log is unusable, and → *open* when it is usable again.
+/// - Any phase → *closed* at the end.
 enum ReplicaPhase {
-    /// A storage thread opens the log for the first time, or will.
     case opening
-    /// The log is open and in service.
     case open(OpenedLog, ReplicaRole)
-    /// Somebody has the log for a moment. The role goes on when it comes back, unless something else is
-    /// assigned by then than was `assignedBefore`.
+    /// A storage thread holds the log; the role then resumes, unless the leadership differs from `assignedBefore`.
     case paused(ReplicaRole, assignedBefore: PartitionAssignment?)
-    /// The log can't be used, and the controller is told so.
+    /// The log is unusable, which is reported to the controller.
     case offline(ReplicaOutage)
-    /// Nothing is served any more.
-    ///
-    /// `isRemoved` if the partition is not this broker's any more, and not because the broker stops.
+    /// `isRemoved` if the partition is no longer assigned to this broker; false if the broker is shutting down.
     case closed(isRemoved: Bool)
 
-    /// The role, which also a replica without its log may have for a moment.
+    /// The role, which a paused replica keeps.
     var role: ReplicaRole {
         switch self {
         case .open(_, let role), .paused(let role, _): role
@@ -32,16 +27,15 @@ enum ReplicaPhase {
     }
 }
 
-/// What a replica does with its log.
 enum ReplicaRole {
-    /// Nobody leads, or nothing is assigned yet.
+    /// The partition has no leader, or no assignment yet.
     case idle
-    /// The log knows of a later leader epoch than the metadata, and serves nobody.
+    /// The log has a later leader epoch than the metadata, and is not served.
     case aheadOfMetadata
     case leading(LeadingReplica)
     case following(FollowingReplica)
 
-    /// Where the log ended when it was last heard of; `nil` for a role that does not keep count.
+    /// The log end offset according to the role's core; `nil` for a role without a core.
     var logEndOffset: Offset? {
         switch self {
         case .idle, .aheadOfMetadata: nil
@@ -51,31 +45,29 @@ enum ReplicaRole {
     }
 }
 
-/// Why a replica can't be used, and where its log is meanwhile.
+/// Why a replica is offline, and where its log is meanwhile.
 struct ReplicaOutage {
-    /// Whether committed records are known to be missing or bad.
+    /// Whether committed records are known to be missing or corrupt.
     enum Damage {
         case none
         /// The controller may not know of it yet.
         case found
-        /// The controller has answered that it knows.
+        /// The controller has acknowledged the report.
         case known
     }
 
     enum Place {
-        /// The log is open, but can't be relied on; it is here only to be closed.
+        /// The log is open but unreliable, and is held only to be closed.
         case here(OpenedLog, Damage)
         /// The log could not be opened.
         case unopened(Damage)
-        /// A storage thread opens the log again, looks it through, or cuts it, and then brings it back.
+        /// A storage thread is reopening, verifying or truncating the log.
         case away(Damage)
-        /// The log is good only up to some offset, and nobody works on it.
-        ///
-        /// `question` is what the leader is being asked before the log is cut.
+        /// The log is valid only below some offset; `probe` is the fetch that must succeed before it is truncated.
         case damaged(DamagedLog, isKnown: Bool, question: RepairQuestion?)
     }
 
-    /// As the controller and clients are told.
+    /// The reason that is reported to the controller and to clients.
     let reason: String
     var place: Place
 
@@ -93,7 +85,7 @@ struct ReplicaOutage {
         }
     }
 
-    /// The controller has answered that it knows of the damage.
+    /// Records that the controller has acknowledged the report of corruption.
     mutating func damageIsKnown() {
         switch place {
         case .here(let opened, .found): place = .here(opened, .known)
@@ -106,27 +98,25 @@ struct ReplicaOutage {
     }
 }
 
-/// What is left of a replica that was closed.
+/// What remains of a closed replica.
 enum ClosedReplica {
-    /// The log is open, and the caller's to close or delete.
+    /// The caller must close or delete the open log.
     case log(OpenedLog)
-    /// The log is on disk, if at all, and nobody has it open.
+    /// The log is not open, and may not exist.
     case unopened
-    /// Whoever has the log now sees to it; or the replica was closed before.
+    /// The storage thread that holds the log cleans up, or the replica was already closed.
     case nothing
 }
 
-/// What a replica has in its current phase.
 extension Replica {
     /// The log and its disk while they are in service.
     var inService: OpenedLog? {
         if case .open(let opened, _) = phase { opened } else { nil }
     }
 
-    /// The log while it is in service.
     package var log: Log? { inService?.log }
 
-    /// The log and its disk while the log is open here, in service or not.
+    /// The log and its disk while the replica holds them, in service or not.
     package var opened: OpenedLog? {
         if case .here(let opened, _)? = outage?.place { opened } else { inService }
     }
@@ -143,7 +133,6 @@ extension Replica {
         if case .offline(let outage) = phase { outage } else { nil }
     }
 
-    /// Why the replica is offline; `nil` if it is not.
     package var offlineReason: String? { outage?.reason }
 
     var isClosed: Bool {

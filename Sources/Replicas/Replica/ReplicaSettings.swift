@@ -5,14 +5,14 @@ import Metadata
 import Records
 package import Storage
 
-/// The settings of one topic that its replicas follow.
+/// The topic settings that apply to a replica.
 ///
-/// The properties here are what produce, fetch and replication read. Every other setting of the topic is at
-/// hand under its name in `Settings`, such as `segmentBytes`, and is looked up at each use.
+/// Those that produce, fetch and replication need are stored. Any other, such as `segmentBytes`, is looked up on each
+/// use by its name in `Settings`.
 @dynamicMemberLookup
 package struct ReplicaSettings: Equatable, Sendable {
     private let topic: EffectiveSettings
-    /// What logs go by, as it is worked out once for all partitions.
+    /// The log configuration, computed once for all partitions.
     private let log: LogConfig
     let minInSyncReplicas: Int
     let flushPolicy: FlushPolicy
@@ -21,20 +21,18 @@ package struct ReplicaSettings: Equatable, Sendable {
     /// How many records may be appended unflushed under `interval`.
     let flushMessages: Int64
     let maxMessageBytes: Int
-    /// The codec that batches are stored in; `nil` leaves each as its producer chose.
+    /// The codec of stored batches; `nil` keeps the producer's.
     let compression: Compression?
     let timestamps: TimestampSettings
-    /// What is removed when it is old or too much; `nil` if only compaction removes anything.
+    /// `nil` unless `cleanup.policy` includes `delete`.
     let retention: RetentionPolicy?
-    /// How the log is compacted; `nil` if it isn't.
+    /// `nil` unless `cleanup.policy` includes `compact`.
     package let compaction: CompactionPolicy?
-    /// Whether a replica that may lack committed records leads when no other can.
     let allowsUncleanElection: Bool
 
-    /// - Parameter node: the broker's own configuration.
     init(image: MetadataImage, topic name: String, state: PartitionState, node: NodeConfiguration) {
         let topic = image.settings(of: .topic(name), node: node)
-        // Whatever is set, and also when the metadata had to be made again: what groups have read is never too old.
+        // C17: internal topics are compacted whatever their settings say, also after a metadata restore.
         let cleanup = InternalTopics.contains(name) ? [.compact] : topic.cleanupPolicy
         let compression = topic.compressionType
         self.topic = topic
@@ -43,7 +41,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         log.segmentAge = topic.segmentAge
         log.maxIndexBytes = topic.segmentIndexBytes
         log.indexIntervalBytes = topic.indexIntervalBytes
-        // Otherwise few appends are synced, and nobody waits for that.
+        // With other flush policies few appends are synced, and no write waits for a sync.
         log.fillsAheadFrom = topic.flushPolicy == .commit ? 64 << 10 : nil
         self.log = log
         minInSyncReplicas = image.minInSyncReplicas(
@@ -52,7 +50,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         flushInterval = topic.flushInterval
         flushMessages = topic.flushMessages
         maxMessageBytes = topic.maxMessageBytes
-        // "producer" is none of the codecs.
+        // "producer" is not a codec, and yields `nil`.
         self.compression =
             compression == "uncompressed" ? Compression.none : Compression(name: compression)
         timestamps = TimestampSettings(
@@ -69,9 +67,7 @@ package struct ReplicaSettings: Equatable, Sendable {
         topic[dynamicMember: path]
     }
 
-    /// What clients' batches must be like, and how they are stored.
-    ///
-    /// - Parameter wallClock: milliseconds since 1970.
+    /// Returns the validator for client batches at `wallClock`, in milliseconds since 1970.
     func appendRules(at wallClock: Int64) -> AppendRules {
         AppendRules(
             maxBatchBytes: maxMessageBytes, compression: compression,
@@ -87,15 +83,14 @@ package struct ReplicaSettings: Equatable, Sendable {
     }
 }
 
-/// A topic's settings, as they were worked out for one of its partitions.
+/// A topic's settings, as computed for one of its partitions.
 struct TopicSettings {
     private let id: TopicID
     private let replicas: Int
     let name: String
     let settings: ReplicaSettings
 
-    /// - Parameter last: taken over if it is good for this partition too: those of a topic mostly come one after the
-    ///   other, and reading all the settings costs more than anything else about a partition.
+    /// - Parameter last: reused if it fits, because a topic's partitions mostly come in a row and settings are costly.
     init?(
         of id: TopicPartition, _ state: PartitionState, in image: MetadataImage,
         node: NodeConfiguration, unless last: TopicSettings?
@@ -123,12 +118,12 @@ extension CompactionPolicy {
     }
 }
 
-/// What becomes of the timestamps that producers give their records.
+/// How producers' timestamps are validated or replaced.
 struct TimestampSettings: Equatable, Sendable {
     var type = TopicTimestampType.create
-    /// How many milliseconds before its append a record may claim to be.
+    /// How many milliseconds a timestamp may be before the append time.
     var beforeMax: Int64
-    /// How many milliseconds after its append a record may claim to be.
+    /// How many milliseconds a timestamp may be after the append time.
     var afterMax: Int64
 
     var isAppendTime: Bool { type == .append }

@@ -5,9 +5,7 @@ import Metadata
 import Replication
 import Storage
 
-/// Runs a replica's timeouts and periodic work from its shard's timer.
-///
-/// Most replicas have no deadline most of the time, and the shard does not visit those.
+/// Runs a replica's timeouts and periodic work from its shard's timer, which skips replicas without a deadline.
 struct ReplicaTimer: ReplicaComponent {
     struct State {
         /// Whether the replica is on the shard's list for the next tick.
@@ -87,8 +85,8 @@ struct ReplicaTimer: ReplicaComponent {
 
     /// Whether the controller needs this replica's log end to elect a leader.
     ///
-    /// For a leaderless partition it picks the best log among the eligible replicas that have restarted after a crash,
-    /// or among all replicas if the topic allows unclean elections.
+    /// C9: for a leaderless partition it picks the best log among the ELR members that have restarted after a crash, or
+    /// among all replicas if the topic allows unclean elections.
     private var isCandidate: Bool {
         guard log != nil, let assignment, assignment.leader == nil else { return false }
         return replica.settings.allowsUncleanElection

@@ -36,11 +36,7 @@ package struct ReplicaTraffic: ReplicaComponent {
             now: shard.now, topic: shard.traffics.traffic(of: replica.topic))
     }
 
-    /// Returns the load if it differs noticeably from the last report.
-    ///
-    /// - Parameters:
-    ///   - isComplete: returns any load that is not zero.
-    ///   - gap: the shortest period over which traffic is averaged.
+    /// Returns the load, averaged over at least `gap`, if it has changed noticeably or, with `isComplete`, is not zero.
     func takeLoad(isComplete: Bool, atLeast gap: Duration) -> PartitionLoad? {
         let now = shard.now
         replica.trafficState.meter?.look(now: now, atLeast: gap)

@@ -5,12 +5,12 @@ package import Port
 import Records
 package import Storage
 
-/// Where a produce request's records went.
+/// The result of a produce request.
 package struct ProduceOutcome: Equatable, Sendable {
     package var baseOffset: Offset
     /// The number of records.
     package var count: Int
-    /// The timestamp that all of them got, where it is that of their append.
+    /// The timestamp of all records, if the topic uses the log append time.
     package var appendTime: Int64?
 
     package init(baseOffset: Offset, count: Int, appendTime: Int64? = nil) {
@@ -20,28 +20,28 @@ package struct ProduceOutcome: Equatable, Sendable {
     }
 }
 
-/// What a fetch gives.
+/// The result of a fetch request.
 package struct FetchOutcome: Sendable {
-    /// Whole batches, the first of which contains the offset asked for; empty when nothing is there.
+    /// Whole batches, starting with the one that contains the requested offset; may be empty.
     package var batches: ByteBuffer
-    /// The offset after the last of them; `nil` when there is none.
+    /// The offset after the last batch; `nil` if there is none.
     package var end: Offset?
-    /// The leader epoch of the last of them.
+    /// The leader epoch of the last batch.
     package var lastEpoch: LeaderEpoch?
     package var highWatermark: Offset
     package var logStartOffset: Offset
     package var leaderEpoch: LeaderEpoch
-    /// For readers of committed transactions: where they can read to at most.
+    /// Set for read_committed only.
     package var lastStableOffset: Offset?
-    /// For the same: the transactions whose records they leave out.
+    /// The transactions whose records a read_committed consumer must skip.
     package var aborted: [AbortedTransaction] = []
-    /// How long no controller has confirmed the leader: see `BrokerStanding`.
+    /// The time since a controller last confirmed the leader; see `BrokerStanding`.
     package var unconfirmedMilliseconds: Int64 = 0
-    /// The broker whose replica suits the reader better; nothing was read then.
+    /// The preferred read replica; if it is set, nothing was read.
     package var preferredReplica: NodeID?
-    /// The memory that the batches take up.
+    /// The memory reserved for the batches.
     package var share: MemoryBudget.Share?
-    /// How long the fetch has only waited for something to read; `nil` if another broker has served it.
+    /// How long the fetch waited for records; `nil` if another broker served it.
     package var idleTime: Duration?
 
     package init(batches: ByteBuffer, end: Offset? = nil, lastEpoch: LeaderEpoch? = nil, highWatermark: Offset, logStartOffset: Offset, leaderEpoch: LeaderEpoch, lastStableOffset: Offset? = nil, aborted: [AbortedTransaction] = [], unconfirmedMilliseconds: Int64 = 0, preferredReplica: NodeID? = nil, share: MemoryBudget.Share? = nil, idleTime: Duration? = nil) {
@@ -60,35 +60,35 @@ package struct FetchOutcome: Sendable {
     }
 }
 
-/// Which records of transactions somebody reads.
+/// A consumer's isolation level.
 package enum ReadIsolation: Sendable {
     case uncommitted
-    /// Those of committed ones only, and nothing from where the oldest open one begins.
+    /// Skips aborted transactions, and stops at the last stable offset.
     case committed
 }
 
-/// The offset somebody asks a partition for.
+/// The target of an offset lookup.
 package enum OffsetQuery: Equatable, Sendable {
     /// The log start offset.
     case earliest
-    /// The end of what is committed.
+    /// The high watermark, or the last stable offset for read_committed.
     case latest
     /// The first of the records with the largest timestamp.
     case newest
-    /// The first record with this timestamp or a later one, in milliseconds since 1970.
+    /// The first record at or after this timestamp, in milliseconds since 1970.
     case timestamp(Int64)
-    /// The first record at this offset or after it, to learn its timestamp.
+    /// The first record at or after this offset, to look up its timestamp.
     case record(at: Offset)
 }
 
-/// The answer to an `OffsetQuery`.
+/// The result of an `OffsetQuery`.
 package struct OffsetOutcome: Equatable, Sendable {
-    /// `nil` when no committed record has that timestamp or offset, or a later one.
+    /// `nil` if no committed record matches.
     package var offset: Offset?
     /// The record's timestamp, if the query is for a record.
     package var timestamp: Int64?
     package var leaderEpoch: LeaderEpoch
-    /// How long no controller has confirmed the leader: see `BrokerStanding`.
+    /// The time since a controller last confirmed the leader; see `BrokerStanding`.
     package var unconfirmedMilliseconds: Int64 = 0
 
     package init(offset: Offset? = nil, timestamp: Int64? = nil, leaderEpoch: LeaderEpoch, unconfirmedMilliseconds: Int64 = 0) {
@@ -99,7 +99,7 @@ package struct OffsetOutcome: Equatable, Sendable {
     }
 }
 
-/// A wait that can be given up; used on the replica's event loop only.
+/// A cancellable wait; used on the replica's event loop only.
 package final class WaitToken {
     let offset: Offset
     private var body: (() -> Void)?
@@ -122,17 +122,17 @@ package final class WaitToken {
     }
 }
 
-/// A log and the disk it is on, on its way from one owner to the next or with its replica.
+/// An open log and its disk.
 package struct OpenedLog: Sendable {
     package let log: Log
     package let disk: ReplicaDisk
 }
 
-/// Where records have to be before a producer is answered: `acks` in Kafka.
+/// Kafka's `acks`: where records must be before the producer gets a response.
 package enum Acknowledgement: Sendable, Hashable {
-    /// Nowhere: they are handed to the leader's log (0).
+    /// Appended to the leader's log, without waiting (0).
     case none
-    /// In the leader's log, as durable as the topic's flush policy asks (1).
+    /// In the leader's log, as durable as the topic's flush policy requires (1).
     case leader
     /// In the logs of all in-sync replicas (-1).
     case all

@@ -4,14 +4,14 @@ import NIOCore
 import NodeCore
 import Replication
 
-/// One event loop's share of a `FollowerStream`: looks for news where something has happened, and nowhere else.
+/// The part of a `FollowerStream` that serves the partitions of one event loop.
 ///
-/// On that loop only. A partition is looked at when the follower asks, and when something is new there; all that is
-/// found in one turn of the loop goes out together. Replicas that are being added get what is left: see `answerCopies`.
+/// A partition is checked only when the follower fetches or the partition changes, and the responses of one turn of the
+/// loop are sent together. Replicas that are being added get the remaining capacity; see `serveCopies`.
 package final class FollowerFeed: @unchecked Sendable {
-    // Sendable: made by the stream's loop and then touched on the shard's only.
+    // Sendable: created on the stream's event loop, and then used on the shard's only.
 
-    /// What a follower says of one partition here.
+    /// A follower's update for one partition.
     struct Word: Sendable {
         var replica: Replica
         var fetch: FollowerFetch
@@ -22,40 +22,40 @@ package final class FollowerFeed: @unchecked Sendable {
     package let stream: FollowerStream
     let shard: ReplicaShard
     private(set) var isOver = false
-    /// Partitions where there may be something for the follower, and a little at a time lately.
+    /// The partitions that may have data to send, and whose last response was small.
     private var ready = Deque<FollowedPartition>()
-    /// Those where it was much: a single record does not wait behind them.
+    /// Those whose last response was large, queued apart so that a single record does not wait behind them.
     private var readyLarge = Deque<FollowedPartition>()
-    /// How many turns the others had since one of them had its own.
+    /// The number of small responses since the last large one.
     private var turnsBefore = 0
-    /// Those where only the high watermark or the log start has moved.
+    /// The partitions where only the high watermark or the log start offset has moved.
     private var patient: [FollowedPartition] = []
     private var isCollecting = false
-    /// Partitions whose replica at the follower is being added, so that no client waits for it.
+    /// The partitions whose replica on the follower is being added, and so is throttled.
     private var copies = Deque<FollowedPartition>()
-    /// When the next answer to one of them may go out.
+    /// The throttle's grant for the next response to one of them.
     private var copyTurn: CopyThrottle.Turn?
     private var copiedAt = MonotonicTime.zero
     private var isCopyingLater = false
-    /// Bytes that were found and may still wait to be sent.
+    /// The bytes of responses that the connection may not have sent yet.
     private(set) var unsentBytes = 0
     private var maxBytes = 0
 
-    /// A newer high watermark waits so long for records to travel with.
+    /// How long a high watermark update waits for records to be sent with.
     private static let highWatermarkDelay = Duration.milliseconds(5)
-    /// The most in one message, unless a batch is larger: what comes next waits until the follower has all of it.
+    /// The limit of one message, unless a batch is larger; later responses wait until it has arrived.
     private static let messageBytes = 1 << 20
-    /// So much waits to be sent at most, whatever the follower allows: more would only hold up what comes next.
+    /// The limit of `unsentBytes`, whatever the follower allows; more would only delay later responses.
     private static let unsentLimit = 2 << 20
-    /// An answer with more record bytes is a large one.
+    /// A response with more record bytes than this is large.
     private static let largeBytes = 64 << 10
-    /// After so many small answers a large one has its turn, so that they do not hold it up for ever.
+    /// A large response is served after this many small ones, so that it cannot starve.
     private static let turnsBeforeLarge = 64
-    /// After so many bytes the connection's loop says that they are sent: it need not after each message.
+    /// The connection's event loop reports sent bytes in steps of this size, and not after each message.
     static let creditStep = 256 << 10
-    /// Where others always have something, one that is being added gets something after so long all the same.
+    /// A throttled replica is served after this long even if other partitions always have data.
     private static let copyPatience = Duration.milliseconds(250)
-    /// About what an answer takes up without its records.
+    /// The approximate size of a response without its records.
     private static let answerBytes = 96
 
     init(of stream: FollowerStream, from shard: ReplicaShard) {
@@ -65,9 +65,9 @@ package final class FollowerFeed: @unchecked Sendable {
 
     var eventLoop: any EventLoop { shard.eventLoop }
 
-    // MARK: What the follower says
+    // MARK: Requests
 
-    /// - Parameter maxBytes: the most that may wait to be sent from this loop.
+    /// - Parameter maxBytes: the limit of unsent bytes for this event loop.
     func take(_ words: [Word], maxBytes: Int) {
         eventLoop.preconditionInEventLoop()
         guard !isOver, !stream.isSuperseded else { return }
@@ -80,7 +80,7 @@ package final class FollowerFeed: @unchecked Sendable {
         collect()
     }
 
-    /// - Returns: why the follower gets nothing, if it has asked.
+    /// - Returns: the response, if the update is a fetch that cannot be served.
     private func take(_ word: Word) -> FollowerAnswer? {
         let replica = word.replica
         let known = replica.leader?.follower(stream.follower).flatMap {
@@ -90,7 +90,7 @@ package final class FollowerFeed: @unchecked Sendable {
             if let known { replica.leader?.remove(known) }
             return nil
         }
-        // A follower repeats a question until the answer has reached it; that is not answered twice.
+        // A follower repeats a fetch id until the response arrives; do not respond twice.
         let asks = known.map { $0.isAsking || $0.question != word.question } ?? true
         if var refusal = replica.followerFetched(word.fetch) {
             guard asks else { return nil }
@@ -100,7 +100,7 @@ package final class FollowerFeed: @unchecked Sendable {
         }
         guard asks else { return nil }
         guard let leader = replica.leader else {
-            // What the follower told has ended the leadership.
+            // Processing the update has ended the leadership.
             var refusal = FollowerAnswer.failure(replica.id, word.fetch, .notLeaderOrFollower)
             refusal.question = word.question
             return refusal
@@ -119,9 +119,9 @@ package final class FollowerFeed: @unchecked Sendable {
         return nil
     }
 
-    // MARK: What there is for it
+    // MARK: Responses
 
-    /// Something may be there for the follower; it goes out at the end of this turn of the loop.
+    /// Queues a partition that may have data, to be served at the end of this turn of the event loop.
     fileprivate func newsArrived(_ partition: FollowedPartition) {
         guard !isOver, partition.isAsking, partition.queue != .ready else { return }
         let isCopying = partition.replica.leader?.core.isCopying(stream.follower) ?? false
@@ -165,7 +165,7 @@ package final class FollowerFeed: @unchecked Sendable {
 
     private func endPatience() {
         let limit = shard.now - Self.highWatermarkDelay
-        // Where records have gone out since, the next ones, which take it along, are likely on their way.
+        // If records were sent recently, more are likely to follow and carry the high watermark.
         let due = patient.filter { $0.sentAt <= limit }
         patient.removeAll { $0.sentAt <= limit }
         if !patient.isEmpty { awaitRecords() }
@@ -183,7 +183,7 @@ package final class FollowerFeed: @unchecked Sendable {
         }
     }
 
-    /// The connection has taken so many bytes.
+    /// Credits the bytes that the connection has sent.
     func sent(_ bytes: Int) {
         eventLoop.preconditionInEventLoop()
         unsentBytes -= bytes
@@ -213,11 +213,11 @@ package final class FollowerFeed: @unchecked Sendable {
         shard.wakeFollowerReads()
     }
 
-    /// Answers replicas that are being added: one at a time, while no other waits and little is on its way, so that
-    /// what comes for others is not behind much, and no faster than is set.
+    /// Serves the replicas that are being added, one at a time and within the throttle, while the stream is nearly
+    /// idle.
     private func answerCopies() {
         while !isOver, let partition = copies.first {
-            // Otherwise clients wait for it by now, and it is among the others.
+            // P22: a replica that writes now wait for has moved to the unthrottled queue.
             guard partition.queue == .copies else {
                 copies.removeFirst()
                 continue
@@ -275,7 +275,7 @@ package final class FollowerFeed: @unchecked Sendable {
                 highWatermarkMoved(partition)
                 return nil
             }
-            // The follower need not say that it has heard this.
+            // The follower does not acknowledge these values.
             partition.fetch.highWatermark = answer.highWatermark
             partition.fetch.logStartOffset = answer.logStartOffset
         } else {
@@ -304,9 +304,9 @@ package final class FollowerFeed: @unchecked Sendable {
     }
 }
 
-/// One follower's place in one partition, as its leader knows it; on the replica's event loop only.
+/// A leader's fetch state for one follower and partition; used on the replica's event loop only.
 ///
-/// It outlives its stream, so that the leader still knows when the follower was last heard of.
+/// It outlives its stream, so that the leader still knows the follower's last contact.
 package final class FollowedPartition {
     /// The queue of its feed in which a partition waits for a response.
     fileprivate enum Queue {
@@ -318,10 +318,9 @@ package final class FollowedPartition {
 
     let replica: Replica
     package let feed: FollowerFeed
-    /// What the follower told last, and what it was told since.
+    /// The follower's last update, plus the high watermark and log start offset that were sent to it since.
     var fetch: FollowerFetch
     var question: UInt64 = 0
-    /// Whether the follower waits for an answer.
     var isAsking = false
     /// Whether it is in its shard's queue for a disk read, which is independent of `queue`.
     var isAwaitingRead = false

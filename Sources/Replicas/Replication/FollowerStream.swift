@@ -4,37 +4,33 @@ import NodeCore
 import Replication
 import Synchronization
 
-/// Where a follower's answers go; used on the event loop of its connection.
+/// The connection to a follower; used on its event loop only.
 package protocol FollowerConnection: AnyObject {
     func send(_ answers: [FollowerAnswer])
 
-    /// Whether little waits to be sent; if not, `FollowerStream.becameWritable` follows.
+    /// Whether the send buffer has space; if not, `FollowerStream.becameWritable` follows.
     var isWritable: Bool { get }
 
-    /// No more answers come.
     func end(because reason: Failure?)
 }
 
-/// All that one follower replicates from the partitions that this broker leads, until either side ends it.
-///
-/// Its partitions may live on several event loops; each loop's share is a `FollowerFeed`.
+/// One follower's replication stream for all partitions that this broker leads, with a `FollowerFeed` per event loop.
 package final class FollowerStream: @unchecked Sendable {
-    // Sendable: but for `heard`, everything that is not constant is touched on `eventLoop` only.
+    // Sendable: mutable state other than the atomics is used on `eventLoop` only.
 
     let follower: NodeID
     let brokerEpoch: BrokerEpoch
-    /// That of the follower's connection.
+    /// The event loop of the connection.
     let eventLoop: any EventLoop
     private let replicas: ReplicaManager
     private let connection: any FollowerConnection
     private let onEnd: (FollowerStream) -> Void
     private var feeds: [ObjectIdentifier: (feed: FollowerFeed, sentBytes: Int)] = [:]
     private var isOver = false
-    // Atomic: what this stream has read and not yet handed out must not follow what a newer one tells.
+    // Atomic, so that no event loop applies an update of this stream after one of a newer stream.
     private let hasSuccessor = Atomic<Bool>(false)
-    // Atomic, because the leaders on all loops want to know when the follower's last message came.
+    // These two are atomic because leaders on all event loops read them.
     private let heard: Atomic<Int64>
-    // Atomic for the same reason.
     private let served = Atomic<Int64>(0)
 
     /// - Parameter onEnd: called once.
@@ -52,25 +48,25 @@ package final class FollowerStream: @unchecked Sendable {
         heard = Atomic(SystemClock.now.nanoseconds)
     }
 
-    /// How fast replicas that are being added copy from this broker.
+    /// The replication throttle for replicas that copy from this broker.
     var copyThrottle: CopyThrottle { replicas.environment.copySpeed.fromHere }
 
-    /// When the follower was last known to run, and to have told all that there is to tell.
+    /// When the follower last confirmed that it is alive and that its reported positions are current.
     var heardAt: MonotonicTime { MonotonicTime(nanoseconds: heard.load(ordering: .relaxed)) }
 
-    /// How many record bytes clients read from the follower a second.
+    /// The record bytes per second that clients read from the follower.
     package var servedBytes: Int64 { served.load(ordering: .relaxed) }
 
-    /// Whether the follower has begun another stream; nothing of this one counts any more.
+    /// Whether the follower has opened a newer stream, so that this one's updates are ignored.
     var isSuperseded: Bool { hasSuccessor.load(ordering: .acquiring) }
 
-    /// From any thread, before the newer stream's first message is taken.
+    /// Ends the stream from any thread; call it before handling the newer stream's first message.
     func supersede() {
         hasSuccessor.store(true, ordering: .releasing)
         eventLoop.runNow { self.end() }
     }
 
-    /// The follower tells what has changed; nothing, if all that it told last still holds.
+    /// Handles the follower's updates; a request without any is a heartbeat.
     package func take(_ request: ReplicaFetchRequest) {
         eventLoop.preconditionInEventLoop()
         guard !isOver else { return }
@@ -102,7 +98,7 @@ package final class FollowerStream: @unchecked Sendable {
             guard let first = words.first else { continue }
             feeds[shard] = (FollowerFeed(of: self, from: first.replica.shard), 0)
         }
-        // All loops together may send ahead what one follower has allowed.
+        // The event loops share the follower's limit.
         let maxBytes = request.maxBytes / max(1, feeds.count)
         for (shard, (feed, _)) in feeds {
             let words = shares[shard] ?? []
@@ -111,9 +107,7 @@ package final class FollowerStream: @unchecked Sendable {
         }
     }
 
-    /// A loop has something for the follower.
-    ///
-    /// - Parameter size: counted until the connection takes more.
+    /// Sends one feed's responses; `size` counts as unsent until the connection is writable.
     func deliver(_ answers: [FollowerAnswer], size: Int, from shard: ReplicaShard) {
         eventLoop.preconditionInEventLoop()
         guard !isOver else { return }
@@ -122,7 +116,7 @@ package final class FollowerStream: @unchecked Sendable {
         if connection.isWritable { becameWritable() }
     }
 
-    /// Little waits to be sent any more, so the loops may go on.
+    /// Credits the sent bytes to the feeds, so that they resume.
     package func becameWritable() {
         eventLoop.preconditionInEventLoop()
         for (shard, entry) in feeds where entry.sentBytes >= FollowerFeed.creditStep {

@@ -1,25 +1,25 @@
 import Essentials
 import Synchronization
 
-/// Whether a leader broker is heard, for those who read from the replicas that follow it.
+/// Tracks whether a leader broker is reachable, so that followers can tell whether their data may be stale.
 ///
-/// Its connections tell when they are lost, also when the leader falls silent. While one of them is there, a partition
-/// without news has none.
+/// A connection also reports itself lost when the leader stops responding. So while one is up, a partition without
+/// updates has no new records.
 final class LeaderContact: Sendable {
     private struct State {
-        /// How many connections there have been: only the newest counts.
+        /// The number of the latest connection; events of older ones are ignored.
         var connections = 0
         var lostAt: MonotonicTime?
     }
 
-    // A lock: the loop that follows the leader tells, and those of all partitions ask.
+    // Written on the fetcher's event loop, and read on those of all partitions.
     private let state: Mutex<State>
 
     init(now: MonotonicTime) {
         state = Mutex(State(lostAt: now))
     }
 
-    /// The same way to the leader, listened to.
+    /// Wraps `connect` so that the events of its connections are recorded.
     func noting(_ connect: @escaping ConnectToLeader) -> ConnectToLeader {
         { host, port, eventLoop, hear in
             let number = self.state.withLock { state in
@@ -43,7 +43,7 @@ final class LeaderContact: Sendable {
         }
     }
 
-    /// For how long there has been no connection on which the leader answered.
+    /// Returns how long there has been no connection on which the leader has responded.
     func silence(now: MonotonicTime) -> Duration {
         state.withLock { state in state.lostAt.map { max(.zero, now - $0) } ?? .zero }
     }

@@ -3,9 +3,7 @@ package import NIOCore
 import RPC
 import Replication
 
-/// The wire form of replica fetches, written and read by hand: record bytes are never joined or copied.
-///
-/// As in `millrace/internal/v1/replica.proto`.
+/// A hand-written codec for `millrace/internal/v1/replica.proto`, which never joins or copies record bytes.
 package enum ReplicaFetchCoding {
     // MARK: Requests
 
@@ -38,9 +36,7 @@ package enum ReplicaFetchCoding {
         return buffer
     }
 
-    /// Reads a request.
-    ///
-    /// - Throws: `invalidArgument` when the bytes make no sense.
+    /// Decodes a request; throws `invalidRequest` if it is malformed.
     package static func decodeRequest(_ message: ByteBuffer) throws(Failure) -> ReplicaFetchRequest {
         var reader = ProtobufReader(message)
         var request = ReplicaFetchRequest(
@@ -99,9 +95,9 @@ package enum ReplicaFetchCoding {
             id: partition, position: position, question: question, isLeaving: isLeaving)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    /// The pieces of an answer: a head, then each partition's batches as they are.
+    /// Encodes a message as a header, followed by each partition's batches unchanged.
     package static func encode(_ answers: [FollowerAnswer]) -> [ByteBuffer] {
         var head = ByteBufferAllocator().buffer(capacity: 16 + 80 * answers.count)
         var pieces: [ByteBuffer] = []
@@ -117,7 +113,7 @@ package enum ReplicaFetchCoding {
             case .failed(let code):
                 entry.writeError(code)
             case .purged:
-                // A follower of 0.9.0 ignores the flag, and restarts its log because of the error.
+                // A 0.9.0 follower ignores the flag, and restarts its log because of the error.
                 entry.writeError(.offsetOutOfRange)
                 entry.writeProtobufField(13, varint: 1)
             case .diverging(let end):
@@ -140,12 +136,10 @@ package enum ReplicaFetchCoding {
         return [head] + pieces
     }
 
-    /// The answers in a message, their batches as slices of it.
-    ///
-    /// - Throws: `invalidArgument` when the bytes make no sense.
+    /// Decodes a message into responses whose batches are slices of it; throws `invalidRequest` if it is malformed.
     package static func decodeAnswers(_ message: ByteBuffer) throws(Failure) -> [FollowerAnswer] {
         var reader = ProtobufReader(message)
-        var answers: [(answer: FollowerAnswer, size: Int)] = []
+        var answers: [(response: FollowerAnswer, size: Int)] = []
         var batches = ByteBuffer()
         while let (number, value) = reader.nextField() {
             switch (number, value) {
@@ -171,7 +165,7 @@ package enum ReplicaFetchCoding {
 
     private static func decodeAnswer(
         _ entry: ByteBuffer
-    ) throws(Failure) -> (answer: FollowerAnswer, size: Int) {
+    ) throws(Failure) -> (response: FollowerAnswer, size: Int) {
         var reader = ProtobufReader(entry)
         var id = PartitionID()
         var answer = FollowerAnswer(
@@ -217,7 +211,7 @@ package enum ReplicaFetchCoding {
     }
 
     private static let malformed = Failure(
-        .invalidRequest, "the replica fetch message makes no sense")
+        .invalidRequest, "the replica fetch message is malformed")
 }
 
 /// Fields 1 and 2 of every entry: topic id and partition.

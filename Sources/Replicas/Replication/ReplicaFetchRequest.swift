@@ -2,16 +2,13 @@ package import Essentials
 package import NIOCore
 import Replication
 
-/// What a follower tells a leader broker about one partition.
+/// A follower's update to the leader for one partition.
 struct FollowerWord: Sendable {
     var id: TopicPartition
-    /// How far the follower is.
     var position: PartitionFollower.Position
-    /// What it asks: a new number wants what comes after the position.
-    ///
-    /// The number that the partition had last asks nothing, and only tells the position.
+    /// A new id fetches the records after `position`; the previous id only reports the position.
     var question: UInt64 = 0
-    /// The partition is not followed from there any more.
+    /// Whether the follower has stopped fetching this partition from this leader.
     var isLeaving = false
 }
 
@@ -26,40 +23,39 @@ extension FollowerWord {
     }
 }
 
-/// What a follower sends a leader broker at once: all that has changed since its last message, or everything.
+/// One message from a follower: all partitions at first, and then those that have changed.
 package struct ReplicaFetchRequest: Sendable {
     var clusterID: String
     var follower: NodeID
     var brokerEpoch: BrokerEpoch
-    /// The most bytes of records that wait to be sent to the follower, unless one batch is larger.
+    /// The limit of record bytes that wait to be sent to the follower, unless one batch is larger.
     var maxBytes: Int
     var words: [FollowerWord]
-    /// How many record bytes clients read from the follower a second.
+    /// The record bytes per second that clients read from the follower.
     var servedBytes: Int64 = 0
 }
 
-/// A follower's way to one leader broker, until it is lost or closed; used on one event loop.
+/// A follower's connection to one leader broker; used on one event loop.
 package protocol LeaderConnection: AnyObject, Sendable {
-    /// Tells everything the first time, and then what has changed.
     func tell(_ request: ReplicaFetchRequest)
 
-    /// Answers of so many bytes are dealt with, and the leader may send as many more.
+    /// Releases flow control window, so that the leader may send `bytes` more.
     func taken(_ bytes: Int)
 
     func close()
 }
 
-/// What comes back on a `LeaderConnection`.
+/// An event on a `LeaderConnection`.
 package enum LeaderNews: Sendable {
-    /// `size` is for `LeaderConnection.taken`.
+    /// `size` must be passed to `LeaderConnection.consumed`.
     case answers([FollowerAnswer], size: Int)
-    /// The last news: the next connection begins anew.
+    /// The last event; the next connection starts without state.
     case lost(Failure)
 }
 
-/// Opens the way to the broker at an address; what it answers comes on the event loop.
+/// Connects to a leader broker; `onEvent` is called on `eventLoop`.
 package typealias ConnectToLeader =
     @Sendable (
         _ host: String, _ port: Int, _ eventLoop: any EventLoop,
-        _ hear: @escaping @Sendable (LeaderNews) -> Void
+        _ onEvent: @escaping @Sendable (LeaderNews) -> Void
     ) -> any LeaderConnection

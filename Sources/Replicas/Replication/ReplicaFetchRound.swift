@@ -3,14 +3,14 @@ import NIOCore
 import NodeCore
 import Replication
 
-/// One loop's share of an answer: appended at once, and told of when it is durable.
+/// The follower appends of one fetch response on one event loop, which are reported to the fetcher once durable.
 final class ReplicaFetchRound: @unchecked Sendable {
-    // Sendable: made by the fetcher and then touched on the replicas' loop only.
+    // Sendable: created by the fetcher, and then used on the replicas' event loop only.
 
     private let fetcher: ReplicaFetcher
     private let connection: any LeaderConnection
     private var deliveries: [FollowerDelivery]
-    /// What has become durable in this turn of the loop.
+    /// The replicas that have become durable in this turn of the event loop.
     private var settled: [Replica] = []
 
     init(
@@ -23,7 +23,7 @@ final class ReplicaFetchRound: @unchecked Sendable {
 
     func run() {
         var moved: [(TopicPartition, PartitionFollower.Position)] = []
-        var failed: [(id: TopicPartition, question: UInt64, isFull: Bool)] = []
+        var failed: [(id: TopicPartition, fetchID: UInt64, isFull: Bool)] = []
         var unsynced: [Replica] = []
         var size = 0
         for delivery in deliveries {
@@ -32,9 +32,8 @@ final class ReplicaFetchRound: @unchecked Sendable {
             switch replica.receive(delivery) {
             case .moved(let position, let isUnsynced):
                 if isUnsynced { unsynced.append(replica) }
-                // The leader commits on what is durable, so the next question waits for the flush and says that,
-                // too. Records that are there already are worth a question of their own. After an empty answer the
-                // last one is still open.
+                // The leader commits only durable records, so the next fetch waits for the flush and reports it, unless
+                // the leader has more records already. After an empty response the last fetch is still pending.
                 if isUnsynced ? delivery.hasMore : !delivery.content.isEmpty {
                     moved.append((replica.id, position))
                 }
@@ -44,9 +43,9 @@ final class ReplicaFetchRound: @unchecked Sendable {
                 failed.append((replica.id, delivery.question, isFull: true))
             }
         }
-        // The records may be a part of much memory.
+        // The records may be slices of a large buffer.
         deliveries = []
-        // A few records that wait for the disk have nothing to say before.
+        // Small appends have nothing to report until they are flushed.
         if size > 0 || !moved.isEmpty || !failed.isEmpty {
             fetcher.eventLoop.runNow { [fetcher, connection, size, moved, failed] in
                 connection.taken(size)

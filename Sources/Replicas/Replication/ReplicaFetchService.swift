@@ -4,22 +4,20 @@ package import NodeCore
 import Replication
 import Synchronization
 
-/// Followers fetch from the partitions that this broker leads.
+/// Serves followers' fetches of the partitions that this broker leads.
 package final class ReplicaFetchService: Sendable {
     private let replicas: ReplicaManager
     private let open: OpenStreams
-    // A lock: a follower that reconnects comes on another connection's loop.
+    // A follower may reconnect on another event loop.
     private let streams = Mutex<[NodeID: FollowerStream]>([:])
 
-    /// - Parameter open: what ends the followers' streams when the broker stops.
+    /// - Parameter open: ends the streams when the broker stops.
     package init(replicas: ReplicaManager, open: OpenStreams = OpenStreams()) {
         self.replicas = replicas
         self.open = open
     }
 
-    /// Serves a follower until either side ends the stream, or the follower begins another one.
-    ///
-    /// - Parameter request: names all partitions that it follows from here.
+    /// Serves a follower until the stream ends or is superseded; `request` lists all partitions that it follows.
     package func follow(
         _ request: ReplicaFetchRequest, over connection: any FollowerConnection,
         on eventLoop: any EventLoop
@@ -39,7 +37,7 @@ package final class ReplicaFetchService: Sendable {
         return stream
     }
 
-    /// Ends the follower's previous stream; this newer one replaces it.
+    /// Registers `stream`, and ends the follower's previous one.
     private func supersede(by stream: FollowerStream) {
         let old = streams.withLock { streams -> FollowerStream? in
             let old = streams[stream.follower]

@@ -4,53 +4,48 @@ import NIOCore
 import NodeCore
 import Replication
 
-/// Follows one leader broker, for all partitions that this broker replicates from it.
+/// Fetches all partitions that this broker replicates from one leader broker.
 ///
-/// On its own loop. It asks for each partition apart: an answer goes to the replica's loop, and once that has taken it
-/// in, the next question goes out with the replica's new position. What several partitions have to say in one turn of
-/// the loop is one message, and a partition where nothing happens is in none. Replicas that are being added ask when
-/// it is their turn; the leader hears nothing of one that has yet to begin.
+/// Each partition has its own fetch: the response goes to the replica's event loop, and after the append the next fetch
+/// carries the new position. The updates of one turn of the fetcher's loop share a message, and idle partitions send
+/// none. Replicas that are being added fetch when the throttle allows, and the leader does not know of them before.
 final class ReplicaFetcher: @unchecked Sendable {
-    // Sendable: everything but the constants is touched on `eventLoop` only.
+    // Sendable: mutable state is used on `eventLoop` only.
 
     struct Options: Sendable {
         var clusterID: String
         var nodeID: NodeID
-        /// Twice as often the leader hears that this broker is there (`replica.fetch.wait.max.ms`).
+        /// Twice the heartbeat interval (`replica.fetch.wait.max.ms`).
         var maxWait = Duration.milliseconds(500)
-        /// The most that the leader sends ahead (`replica.fetch.response.max.bytes`).
+        /// The most bytes that the leader sends ahead (`replica.fetch.response.max.bytes`).
         var maxBytes = 10 << 20
-        /// How long to wait after a lost connection at first, and at most when that happens again and again.
-        ///
-        /// A new leader's followers often hear of the election some milliseconds before it does, and writes wait for them.
+        /// The initial reconnect backoff, which is short because followers may learn of an election before the leader.
         var backoff = Duration.milliseconds(5)
         var maxBackoff = Duration.milliseconds(500)
-        /// The same for a partition that the leader does not serve, or that could not take what it got.
+        /// The maximum backoff of a partition whose fetch or append has failed.
         var maxPartitionBackoff = Duration.seconds(1)
-        /// How long a partition is left out whose disk is full, unless there is room earlier.
+        /// The backoff of a partition whose disk is full; free space ends it early.
         var fullBackoff = Duration.seconds(5)
     }
 
     private struct Followed {
         var replica: Replica
-        /// Where the replica is, as the leader was told last or is about to be told.
+        /// The position that was last reported to the leader, or is about to be.
         var position: PartitionFollower.Position
-        /// The number of the last question that this connection brought to the leader; 0 for none.
+        /// The id of the last fetch on this connection; 0 for none.
         var question: UInt64 = 0
-        /// Whether the leader owes an answer to it; not while one is dealt with, a pause lasts, or others copy.
+        /// Whether that fetch awaits its response; false during an append, a backoff or throttling.
         var isAsking = false
-        /// How often in a row nothing came of it.
+        /// The number of consecutive failures.
         var failures = 0
     }
 
-    /// The way to the leader.
     private enum Link {
         /// There is no address yet, or nothing to follow.
         case none
         case open(any LeaderConnection, number: UInt64, BrokerEpoch)
-        /// The last one was lost a moment ago.
+        /// Waiting to reconnect.
         case lost(Scheduled<Void>)
-        /// Nothing is fetched any more.
         case closed
     }
 
@@ -63,11 +58,11 @@ final class ReplicaFetcher: @unchecked Sendable {
     private var address: (host: String, port: Int)?
     private var link = Link.none
     private var connections: UInt64 = 0
-    /// How many connections in a row were lost before anything came.
+    /// The number of consecutive connections that were lost without a response.
     private var lostConnections = 0
     private var followed: [TopicPartition: Followed] = [:]
     private var questions: UInt64 = 0
-    /// The partitions of which the leader is to be told at the end of this turn of the loop.
+    /// The partitions to report to the leader at the end of this turn of the event loop.
     private var news: Set<TopicPartition> = []
     private var isTelling = false
     private var beat: RepeatedTask?
@@ -88,7 +83,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         self.logger = logger
     }
 
-    // MARK: What to follow
+    // MARK: Partitions
 
     func setAddress(host: String, port: Int) {
         eventLoop.preconditionInEventLoop()
@@ -98,7 +93,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         connectIfWanted()
     }
 
-    /// The next message says so.
+    /// Applies new limits from the next message on.
     func update(maxWait: Duration, maxBytes: Int) {
         eventLoop.preconditionInEventLoop()
         options.maxWait = maxWait
@@ -108,7 +103,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         startBeat()
     }
 
-    /// - Parameter isCopying: whether the replica is being added, so that nobody waits for it.
+    /// - Parameter isCopying: whether the replica is being added, and so is throttled.
     func follow(_ replica: Replica, position: PartitionFollower.Position, isCopying: Bool) {
         eventLoop.preconditionInEventLoop()
         if case .closed = link { return }
@@ -119,7 +114,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         connectIfWanted()
     }
 
-    /// The replica is in sync by now, or has to copy again.
+    /// Starts or stops throttling a replica.
     func update(_ id: TopicPartition, isCopying: Bool) {
         eventLoop.preconditionInEventLoop()
         guard followed[id] != nil, turns.contains(id) != isCopying else { return }
@@ -130,7 +125,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         }
     }
 
-    /// Forgets the partition, unless it is followed in a newer epoch already.
+    /// Stops fetching the partition, unless it is already followed in a newer epoch.
     func unfollow(_ id: TopicPartition, leaderEpoch: LeaderEpoch) {
         eventLoop.preconditionInEventLoop()
         guard let entry = followed[id], entry.position.leaderEpoch <= leaderEpoch else { return }
@@ -157,7 +152,7 @@ final class ReplicaFetcher: @unchecked Sendable {
             heard(news, on: number)
         }
         link = .open(connection, number: number, brokerEpoch())
-        // The leader knows nothing of what earlier connections told, and answers to those come no more.
+        // The leader keeps no state of earlier connections, and their responses never arrive.
         for id in followed.keys {
             followed[id]?.question = 0
             followed[id]?.isAsking = false
@@ -170,7 +165,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         switch link {
         case .none, .closed: return
         case .open(let connection, _, _):
-            // Not within a call of the connection's own.
+            // Deferred, because this may run inside a callback of the connection.
             eventLoop.execute { connection.close() }
         case .lost(let timer): timer.cancel()
         }
@@ -184,7 +179,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     private func lost(_ error: Failure) {
         if lostConnections == 0 {
             logger.warning(
-                "can't fetch from the leader, trying again",
+                "failed to fetch from the leader; retrying",
                 metadata: ["leader": "\(leader)", "error": "\(error)"])
         }
         hangUp()
@@ -200,15 +195,13 @@ final class ReplicaFetcher: @unchecked Sendable {
             })
     }
 
-    /// Where nobody listens the process is gone, and each attempt costs a word on every partition.
+    /// A refused connection means that the process is gone, and each attempt encodes every partition.
     private static let pauseOfTheDead = Duration.milliseconds(50)
 
-    /// Records of a partition with more bytes than this keep the leader from sending ahead until they are appended.
-    ///
-    /// Of those with fewer there is one answer a partition at a time.
+    /// Larger responses hold the flow control window until they are appended; a partition has one smaller one at most.
     private static let leastCounted = 16 << 10
 
-    /// No `replica.lag.time.max.ms` is as short as this.
+    /// Shorter than any `replica.lag.time.max.ms`.
     private static let leastBeat = Duration.milliseconds(50)
 
     private static func pause(
@@ -217,13 +210,13 @@ final class ReplicaFetcher: @unchecked Sendable {
         Backoff(initial: first, limit: limit).pause(after: failures + 1)
     }
 
-    /// Tells a leader that may hear nothing else that this broker is there, and that what it told still holds.
+    /// Starts the heartbeats, which confirm that this broker is alive and that its reported positions still hold.
     private func startBeat() {
         let pause = TimeAmount.nanoseconds(max(options.maxWait / 2, Self.leastBeat).nanoseconds)
         beat = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in
             guard case .open(_, _, let epoch) = self.link else { return }
             guard epoch == self.brokerEpoch(), !self.followed.isEmpty else {
-                // As another incarnation this broker has to tell everything anew.
+                // With a new broker epoch, all positions must be reported again.
                 self.hangUp()
                 return self.connectIfWanted()
             }
@@ -231,9 +224,9 @@ final class ReplicaFetcher: @unchecked Sendable {
         }
     }
 
-    // MARK: Telling and asking
+    // MARK: Requests
 
-    /// Tells the leader where a replica is, and asks for what comes next unless it owes an answer to that already.
+    /// Reports a replica's position, and fetches from there unless such a fetch is already pending.
     private func tell(_ id: TopicPartition, _ position: PartitionFollower.Position) {
         guard let entry = followed[id], entry.position.leaderEpoch == position.leaderEpoch else {
             return
@@ -245,12 +238,12 @@ final class ReplicaFetcher: @unchecked Sendable {
         guard !entry.isAsking || isElsewhere else { return tellSoon(of: id) }
         followed[id]?.isAsking = false
         guard turns.contains(id) else { return ask(id) }
-        // Nobody waits to hear where it is.
+        // No write waits for the position of a throttled replica.
         turns.want(id, hasBegun: position.offset > position.logStartOffset)
     }
 
     private func ask(_ id: TopicPartition) {
-        // Otherwise all ask when there is a connection.
+        // Without a connection, every partition fetches after the reconnect.
         guard case .open = link, followed[id] != nil else { return }
         questions += 1
         followed[id]?.question = questions
@@ -273,7 +266,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         guard case .open(let connection, _, let epoch) = link else { return }
         let words = news.compactMap { id -> FollowerWord? in
             guard let entry = followed[id] else { return FollowerWord(leaving: id) }
-            // Of a replica that has yet to ask the leader knows nothing, and would take any word for a question.
+            // The leader does not know a replica before its first fetch, and would take any update for one.
             guard entry.question > 0 else { return nil }
             return FollowerWord(id: id, position: entry.position, question: entry.question)
         }
@@ -284,16 +277,16 @@ final class ReplicaFetcher: @unchecked Sendable {
                 maxBytes: options.maxBytes, words: words, servedBytes: servedBytes))
     }
 
-    /// What clients read from this broker; its replicas count that together.
+    /// The bytes per second that clients read from this broker, which all replicas count together.
     private var servedBytes: Int64 {
         followed.values.first?.replica.environment.servedBytes.rate(now: SystemClock.now) ?? 0
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     private func heard(_ news: LeaderNews, on number: UInt64) {
         eventLoop.preconditionInEventLoop()
-        // A connection that was given up may have had something left to say.
+        // Ignore late events of a closed connection.
         guard case .open(let connection, number, _) = link else { return }
         switch news {
         case .lost(let error):
@@ -301,7 +294,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         case .answers(let answers, let size):
             if lostConnections > 0 {
                 lostConnections = 0
-                logger.info("fetching again", metadata: ["leader": "\(leader)"])
+                logger.info("fetching from the leader again", metadata: ["leader": "\(leader)"])
             }
             take(answers, size: size, from: connection)
         }
@@ -313,11 +306,11 @@ final class ReplicaFetcher: @unchecked Sendable {
         var shares: [ObjectIdentifier: [FollowerDelivery]] = [:]
         var unread = size
         for answer in answers {
-            // Otherwise the replica has moved on since, and has asked anew.
+            // P9: only the response to the latest fetch counts; the replica may have moved since an older one.
             guard let entry = followed[answer.id], entry.isAsking,
                 entry.question == answer.question
             else { continue }
-            // A newer high watermark alone leaves the question open.
+            // A high watermark update alone leaves the fetch pending.
             if !answer.content.isEmpty { followed[answer.id]?.isAsking = false }
             // A newer high watermark may come before records that are still being read.
             if case .batches(let bytes) = answer.content,
@@ -327,7 +320,7 @@ final class ReplicaFetcher: @unchecked Sendable {
                     answer.id, bytes: bytes.readableBytes, hasMore: answer.hasMore,
                     at: CopyProgress(offset: entry.position.offset, end: answer.highWatermark))
             }
-            // Little need not count until it is appended: that would be one more way between two loops.
+            // Small responses release the window at once, which saves a hop between event loops.
             let isCounted = answer.content.byteCount > Self.leastCounted
             if isCounted { unread -= answer.content.byteCount }
             shares[ObjectIdentifier(entry.replica.shard), default: []].append(
@@ -346,10 +339,10 @@ final class ReplicaFetcher: @unchecked Sendable {
         }
     }
 
-    /// A replica could not take in what it was given, or the leader does not serve it.
+    /// Backs off after a replica's fetch or append has failed.
     func failed(_ id: TopicPartition, question: UInt64, isFull: Bool) {
         eventLoop.preconditionInEventLoop()
-        // Otherwise it has moved on by itself, and asked.
+        // Otherwise the replica has sent a newer fetch meanwhile.
         guard let entry = followed[id], !entry.isAsking || entry.question == question else {
             return
         }
@@ -367,20 +360,20 @@ final class ReplicaFetcher: @unchecked Sendable {
         }
     }
 
-    /// Replicas have something new, and all of it is durable where the leader waits for that.
+    /// Reports the positions of replicas whose appends are as durable as the leader requires.
     func settled(_ moved: [(TopicPartition, PartitionFollower.Position)]) {
         eventLoop.preconditionInEventLoop()
         for (id, position) in moved {
             guard let entry = followed[id] else { continue }
             followed[id]?.failures = 0
-            // The leader knows which high watermark it has told.
+            // The leader knows which high watermark it has sent.
             var known = entry.position
             known.highWatermark = position.highWatermark
             if !entry.isAsking || known != position { tell(id, position) }
         }
     }
 
-    /// A replica has moved on without an answer from the leader, or wants to hear again what the leader has told.
+    /// Reports a position that has changed without a response, or asks the leader to resend its state.
     func moved(_ id: TopicPartition, to position: PartitionFollower.Position) {
         eventLoop.preconditionInEventLoop()
         tell(id, position)

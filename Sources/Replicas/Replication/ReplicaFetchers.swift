@@ -6,7 +6,7 @@ import NodeCore
 import Replication
 import Synchronization
 
-/// The fetchers of a broker, one a leader broker.
+/// A broker's fetchers, one per leader broker.
 final class ReplicaFetchers: Sendable {
     private struct State {
         var fetchers: [NodeID: ReplicaFetcher] = [:]
@@ -16,13 +16,13 @@ final class ReplicaFetchers: Sendable {
         var isClosed = false
     }
 
-    /// What may be copied for replicas that are being added.
+    /// The replication throttle for replicas that are being added.
     private let copies: CopyThrottle
     private let connect: ConnectToLeader
     private let eventLoops: [any EventLoop]
     private let brokerEpoch: @Sendable () -> BrokerEpoch
     private let logger: Logger
-    // A lock, because replicas on any loop look their leader's fetcher up.
+    // Replicas on any event loop look up their leader's fetcher.
     private let state: Mutex<State>
 
     init(
@@ -38,7 +38,7 @@ final class ReplicaFetchers: Sendable {
         self.logger = logger
     }
 
-    /// - Parameter isCopying: whether the replica is being added, so that nobody waits for it.
+    /// - Parameter isCopying: whether the replica is being added, and so is throttled.
     func follow(
         _ replica: Replica, leader: NodeID, position: PartitionFollower.Position,
         isCopying: Bool = false
@@ -58,7 +58,7 @@ final class ReplicaFetchers: Sendable {
         guard let fetcher else { return }
         fetcher.eventLoop.runNow { [self] in
             fetcher.follow(replica, position: position, isCopying: isCopying)
-            // Looked up only here, so that it isn't an older one than `update` brought meanwhile.
+            // Read the address only now, so that it cannot overwrite a newer one from `update`.
             if isNew, let address = state.withLock({ $0.addresses[leader] }) {
                 fetcher.setAddress(host: address.host, port: address.port)
             }
@@ -70,7 +70,7 @@ final class ReplicaFetchers: Sendable {
         fetcher.eventLoop.runNow { fetcher.unfollow(id, leaderEpoch: leaderEpoch) }
     }
 
-    /// A replica that is followed already is in sync by now, or has to copy again.
+    /// Starts or stops throttling a replica.
     func update(_ id: TopicPartition, leader: NodeID, isCopying: Bool) {
         guard let fetcher = state.withLock({ $0.fetchers[leader] }) else { return }
         fetcher.eventLoop.runNow { fetcher.update(id, isCopying: isCopying) }
@@ -83,12 +83,11 @@ final class ReplicaFetchers: Sendable {
         fetcher.eventLoop.runNow { fetcher.moved(id, to: position) }
     }
 
-    /// For how long `leader`, which is followed here, has not been heard of; zero while there is a connection.
+    /// Returns how long this broker has been disconnected from `leader`; zero while it is connected.
     func silence(of leader: NodeID, now: MonotonicTime) -> Duration {
         state.withLock { $0.contacts[leader] }?.silence(now: now) ?? .zero
     }
 
-    /// Where the brokers are now.
     func update(addresses: [NodeID: Endpoint]) {
         let fetchers = state.withLock { state -> [NodeID: ReplicaFetcher] in
             state.addresses = addresses
@@ -102,7 +101,6 @@ final class ReplicaFetchers: Sendable {
         }
     }
 
-    /// How leaders are asked from now on.
     func update(maxWait: Duration, maxBytes: Int) {
         let fetchers = state.withLock { state -> [ReplicaFetcher] in
             state.options.maxWait = maxWait

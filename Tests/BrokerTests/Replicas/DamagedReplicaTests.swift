@@ -325,7 +325,7 @@ import Testing
             #expect(message.contains("from offset \(first) "))
             // All before them, and all behind the place that is named, can be read.
             let next = try #require(
-                message.split(separator: "go on from offset ").last?.prefix { $0.isNumber })
+                message.split(separator: "resume from offset ").last?.prefix { $0.isNumber })
             for offset in Array(0..<first.rawValue) + Array(try #require(Int64(next))..<12) {
                 let outcome = try await read(Offset(offset), at: 1, in: cluster).get()
                 #expect(outcome.end.map { $0 > Offset(offset) } == true)

@@ -24,7 +24,8 @@ import Testing
             let refusal = await #expect(throws: Failure.self) {
                 try await cluster.produce(["lost"], to: "t", at: 1)
             }
-            #expect(refusal?.isRetriable == true && refusal?.message.contains("no room") == true)
+            #expect(
+                refusal?.isRetriable == true && refusal?.message.contains("no free space") == true)
             try await cluster.eventually("broker 2 leads alone") {
                 let state = try cluster.partition(id)
                 return state.leader == 2 && state.isr == [2] && state.offlineReplicas == [1]

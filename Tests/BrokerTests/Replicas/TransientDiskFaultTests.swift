@@ -92,7 +92,7 @@ import Testing
                 let failure = try #require(try await read(0, in: cluster))
                 #expect(failure.code == .kafkaStorageError && failure.isRetriable)
             }
-            #expect(try findings(cluster).first?.hasPrefix("t-0 is unreadable for now") == true)
+            #expect(try findings(cluster).first?.hasPrefix("t-0 is temporarily unreadable") == true)
             disk.fail(nil)
             #expect(try await read(0, in: cluster) == nil)
             try await cluster.eventually("the finding is gone") { try findings(cluster).isEmpty }
