@@ -16,15 +16,15 @@ extension ReplicaCluster {
             topic: try #require(topic), partition: coordinatingPartition(of: group, count: 2))
     }
 
-    /// The broker that the metadata name as the group's coordinator.
+    /// Returns the group's coordinator according to the metadata.
     func coordinator(of group: String) throws -> NodeID {
         let state = try partition(try place(of: group))
         return try #require(state.leader)
     }
 
-    /// Makes `__consumer_offsets`, and waits until all brokers know it and its leaders have loaded their groups.
+    /// Creates `__consumer_offsets`, and waits until all brokers know it and its leaders have loaded their groups.
     ///
-    /// A broker lets a client wait only some seconds for that, which is too little on a busy machine.
+    /// A broker lets a client wait only a few seconds for that, which is too short on a busy machine.
     func startCoordinators() async throws {
         try createOffsetsTopic()
         // These two groups are in different partitions.

@@ -20,7 +20,7 @@ import Testing
 @testable import RPCServer
 @testable import Replicas
 
-/// Brokers in this process that replicate over loopback, and a controller that is always right.
+/// In-process brokers that replicate over loopback, with a fake controller that the test drives.
 final class ReplicaCluster: Sendable {
     final class Node: Sendable {
         let manager: ReplicaManager
@@ -41,16 +41,16 @@ final class ReplicaCluster: Sendable {
     private struct State {
         var image = MetadataImage()
         var nodes: [NodeID: Node] = [:]
-        /// Brokers that hear nothing of the metadata.
+        /// The brokers that receive no metadata updates.
         var deaf: Set<NodeID> = []
-        /// What the deaf have missed.
+        /// The updates that those brokers have missed.
         var missed: [NodeID: [MetadataRecord]] = [:]
-        /// Pairs of which the first can't reach the second.
+        /// The pairs in which the first broker cannot reach the second.
         var cuts: Set<[NodeID]> = []
         var registrations: Int64 = 0
-        /// What a broker that starts finds in the log.
+        /// The metadata that a starting broker finds in the log.
         var deletedTopics: Set<TopicID> = []
-        /// What brokers know of their place, if they have reason for doubt.
+        /// The status of brokers whose metadata may be stale.
         var standings: [NodeID: BrokerStanding] = [:]
         var reports: [NodeID: [TopicPartition: [ReplicaReport.State]]] = [:]
         var lost: [NodeID: Set<TopicPartition>] = [:]
@@ -84,7 +84,7 @@ final class ReplicaCluster: Sendable {
 
     private static let places = ClusterPlaces()
 
-    /// Runs `body` with brokers 1, 2 and 3, and cleans up behind it.
+    /// Runs `body` with brokers 1, 2 and 3, and cleans up afterwards.
     static func run(
         brokers: [NodeID] = [1, 2, 3], maxReplicaLag: Duration = .seconds(30),
         fileSystem: any FileSystem = .local, enforcesACLs: Bool = false,
@@ -117,15 +117,15 @@ final class ReplicaCluster: Sendable {
     // MARK: Brokers
 
     /// - Parameters:
-    ///   - hasLostDirectories: what the controller says when it registers.
-    ///   - mayMetadataBeOlder: whether the broker has no note of the quorum that it followed before.
+    ///   - hasLostDirectories: the controller's response to the registration.
+    ///   - mayMetadataBeOlder: whether the broker has no record of the quorum that it followed before.
     func start(
         _ id: NodeID, hasLostDirectories: Bool = false, mayMetadataBeOlder: Bool = false
     ) async throws {
         let control = group.next()
         var configuration = NodeConfiguration(nodeID: id)
         configuration.maxReplicaLag = maxReplicaLag
-        // Who leaves the ISR, and when, is for each test to say; machines that run tests are often slow.
+        // Each test decides when replicas leave the ISR, because test machines are often slow.
         configuration.maxWriteWait = maxReplicaLag
         configuration.replicaFetchMaxWait = .milliseconds(200)
         var options = ReplicaManager.Options(
@@ -184,7 +184,7 @@ final class ReplicaCluster: Sendable {
         }
     }
 
-    /// Stops a broker in order.
+    /// Shuts a broker down cleanly.
     func stop(_ id: NodeID) async {
         guard let node = state.withLock({ $0.nodes.removeValue(forKey: id) }) else { return }
         node.groups.peers.close()
@@ -196,14 +196,13 @@ final class ReplicaCluster: Sendable {
         try #require(state.withLock { $0.nodes[id]?.manager })
     }
 
-    /// Where `broker` listens.
     func port(_ broker: NodeID) throws -> Int {
         try #require(state.withLock { $0.nodes[broker]?.server.port })
     }
 
     // MARK: Metadata
 
-    /// Applies the records here and at every broker that listens.
+    /// Applies the records here and on every broker whose metadata is not paused.
     func commit(_ records: [MetadataRecord]) {
         state.withLock { state in
             var delta = MetadataDelta()
@@ -235,7 +234,7 @@ final class ReplicaCluster: Sendable {
         }
     }
 
-    /// All controllers have begun anew: what was known is gone, and only brokers are there.
+    /// Simulates the loss of all controllers' disks: only the broker registrations remain.
     func loseMetadata() {
         state.withLock { state in
             let old = state.image
@@ -247,7 +246,7 @@ final class ReplicaCluster: Sendable {
         }
     }
 
-    /// Makes the topic that groups are remembered in, over all brokers; once, however many want it.
+    /// Creates `__consumer_offsets` on all brokers, unless it exists.
     func createOffsetsTopic() throws {
         let (exists, brokers) = state.withLock { state in
             (
@@ -260,12 +259,12 @@ final class ReplicaCluster: Sendable {
         }
     }
 
-    /// Lets a broker know no better than this of its place in the cluster; `nil` for no doubt.
+    /// Overrides a broker's status; `nil` means that its metadata is current.
     func setStanding(_ standing: BrokerStanding?, of broker: NodeID) {
         state.withLock { $0.standings[broker] = standing }
     }
 
-    /// Lets `broker` miss all metadata until `listen`.
+    /// Withholds metadata updates from `broker` until `resumeMetadata`.
     func deafen(_ broker: NodeID) {
         state.withLock { $0.deaf.formUnion([broker]) }
     }
@@ -273,7 +272,7 @@ final class ReplicaCluster: Sendable {
     func listen(_ broker: NodeID) {
         state.withLock { state in
             state.deaf.remove(broker)
-            // The image is the newest; what changed meanwhile is anything at all.
+            // The image is the latest, and anything may have changed meanwhile.
             var delta = MetadataDelta()
             for topic in state.image.topics.values {
                 for partition in topic.partitions.indices {
@@ -286,7 +285,7 @@ final class ReplicaCluster: Sendable {
         }
     }
 
-    /// Keeps `from` from reaching `to`, or lets it again, from the moment this returns.
+    /// Blocks or unblocks the connections from `from` to `to`, in effect when this returns.
     func cut(_ from: NodeID, _ to: NodeID, _ isCut: Bool = true) async throws {
         let control = state.withLock { state in
             if isCut { state.cuts.insert([from, to]) } else { state.cuts.remove([from, to]) }
@@ -295,8 +294,8 @@ final class ReplicaCluster: Sendable {
             deliver(delta, to: from, in: state)
             return state.nodes[from]?.control
         }
-        // The control loop tells the fetchers, each on its own loop, to hang up: the fetch that is
-        // under way could else still be answered, and what it brought be confirmed.
+        // Wait until the fetchers have disconnected on their own loops; otherwise a fetch in flight could still be
+        // served and its records confirmed.
         try await control?.submit {}.get()
         for loop in group.makeIterator() { try await loop.submit {}.get() }
     }
@@ -328,7 +327,7 @@ final class ReplicaCluster: Sendable {
         commit([.partitionChange(change)])
     }
 
-    /// Waits until `broker` leads in the newest epoch: whether writes of an earlier one remain is not known.
+    /// Waits until `broker` leads in the latest epoch, because writes in an earlier one have an unknown outcome.
     func awaitLeader(_ broker: NodeID, of id: TopicPartition) async throws {
         let epoch = try partition(id).leaderEpoch
         try await eventually("\(broker) leads") {
@@ -366,7 +365,7 @@ final class ReplicaCluster: Sendable {
         return outcomes
     }
 
-    /// Lets another replica that is in sync lead in place of one that is offline.
+    /// Replaces an offline leader with another in-sync replica.
     private func report(_ report: ReplicaReport) throws -> [ReplicaReportAnswer] {
         let broker = report.broker
         for replica in report.replicas {
@@ -381,8 +380,8 @@ final class ReplicaCluster: Sendable {
             let rest = current.isr.filter { $0 != broker }
             var isOffline = reported != .online && current.replicas.contains(broker)
             if let logEpoch = replica.logEpoch, logEpoch > current.leaderEpoch {
-                // These metadata are too old to say who may lead. Said once, as every word on the leader makes a
-                // new leader epoch, which would soon pass that of the logs.
+                // The metadata is too old to elect a leader. Do this only once: each leader change raises the leader
+                // epoch, which would soon pass that of the logs.
                 if !current.isr.isEmpty || current.leader != nil {
                     change.isr = []
                     change.leader = PartitionChange.NewLeader.none
@@ -406,21 +405,21 @@ final class ReplicaCluster: Sendable {
         return report.accepted
     }
 
-    /// What `broker` has reported of a replica, in order.
+    /// Returns the reports of `broker` about a replica, in order.
     func reports(
         of id: TopicPartition, by broker: NodeID
     ) -> [ReplicaReport.State] {
         state.withLock { $0.reports[broker]?[id] ?? [] }
     }
 
-    /// The replicas of which `broker` has reported that nothing is left.
+    /// Returns the replicas that `broker` has reported as lost.
     func lostReplicas(of broker: NodeID) -> Set<TopicPartition> {
         state.withLock { $0.lost[broker] ?? [] }
     }
 
     // MARK: Records
 
-    /// Writes one batch at `broker`, as soon as it takes any.
+    /// Writes one batch to `broker`, as soon as it accepts writes.
     func produce(
         _ values: [String], keys: [String]? = nil, to topic: String, partition: Int32 = 0,
         at broker: NodeID,
@@ -438,7 +437,7 @@ final class ReplicaCluster: Sendable {
             acks: acks, timeout: timeout)
     }
 
-    /// Writes batches at `broker`, as soon as it takes any.
+    /// Writes batches to `broker`, as soon as it accepts writes.
     func produce(
         _ batch: ByteBuffer, to topic: String, partition: Int32 = 0, at broker: NodeID,
         acks: Acknowledgement = .all, timeout: Duration = .seconds(20)
@@ -464,8 +463,7 @@ final class ReplicaCluster: Sendable {
         }
     }
 
-    /// Hands all batches to the leader in one turn of its event loop, each with the connection that it comes
-    /// on; returns their first offsets.
+    /// Submits all batches, each on its connection, in one turn of the leader's loop; returns their base offsets.
     func produceAtOnce(
         _ batches: [(bytes: ByteBuffer, connection: ObjectIdentifier)], to topic: String,
         at broker: NodeID
@@ -493,7 +491,7 @@ final class ReplicaCluster: Sendable {
         return replica
     }
 
-    /// The values that `broker`, the leader, lets clients read.
+    /// Returns the values that clients can read from `broker`, the leader.
     func consume(
         _ topic: String, partition: Int32 = 0, at broker: NodeID
     ) async throws -> [String] {
@@ -505,7 +503,7 @@ final class ReplicaCluster: Sendable {
         return values
     }
 
-    /// The batches that `broker`, the leader, lets clients read.
+    /// Returns the batches that clients can read from `broker`, the leader.
     func batches(
         _ topic: String, partition: Int32 = 0, at broker: NodeID
     ) async throws -> ByteBuffer {
@@ -536,7 +534,7 @@ final class ReplicaCluster: Sendable {
         }.get()
     }
 
-    /// The bytes of all segments of a replica, without the zeros that each broker writes ahead as it sees fit.
+    /// Returns the bytes of a replica's segments, without the preallocated zeros, which differ between brokers.
     func segments(_ topic: String, partition: Int32 = 0, at broker: NodeID) throws -> [String: Data]
     {
         let folder = "\(directory)/\(broker)/\(topic)-\(partition)"
@@ -553,7 +551,7 @@ final class ReplicaCluster: Sendable {
         return files
     }
 
-    /// Waits until `condition` holds; an error of a replica means that it does not yet.
+    /// Waits until `condition` holds; a replica's error counts as false.
     func eventually(
         _ what: String, sourceLocation: SourceLocation = #_sourceLocation,
         _ condition: () async throws -> Bool
@@ -574,9 +572,7 @@ final class ReplicaCluster: Sendable {
     }
 }
 
-/// Lets a few clusters run at a time.
-///
-/// Tests begin all at once, and the timers of a hundred clusters would leave none of them the time that it needs.
+/// Limits the number of concurrent clusters, because all tests start at once and their timers would starve them.
 private actor ClusterPlaces {
     private var free = 8
     private var waiting: [CheckedContinuation<Void, Never>] = []

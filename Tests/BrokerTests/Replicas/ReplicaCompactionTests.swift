@@ -36,7 +36,7 @@ struct ReplicaCompactionTests {
         }.get()
     }
 
-    /// Reads a replica's records piece by piece, as a reader does; each with its offset.
+    /// Reads a replica's records with their offsets, in several reads as a consumer does.
     private func records(
         of cluster: ReplicaCluster, at broker: NodeID
     ) async throws -> [(offset: Offset, key: String, value: String)] {
@@ -68,7 +68,7 @@ struct ReplicaCompactionTests {
         return table
     }
 
-    @Test("Each replica's by itself, under the eyes of readers, and others copy it")
+    @Test("Each replica compacts its own log during reads, and followers copy compacted logs")
     func replicas() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(5), configure: quick) { cluster in
             _ = try cluster.createTopic("t")
@@ -87,7 +87,7 @@ struct ReplicaCompactionTests {
             }
             try await produce(0..<60)
             await cluster.stop(3)
-            // Away while the others compact what it has in part.
+            // Broker 3 is down while the others compact records that it has in part.
             try await produce(60..<200, acks: .leader)
             for broker: NodeID in [1, 2] {
                 try await cluster.eventually("broker \(broker) has compacted its log") {
@@ -113,7 +113,7 @@ struct ReplicaCompactionTests {
         }
     }
 
-    @Test("A record without a key is refused, with all of its batch")
+    @Test("A record without a key is rejected, with its whole batch")
     func keyless() async throws {
         try await ReplicaCluster.run(brokers: [1], configure: quick) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -128,7 +128,7 @@ struct ReplicaCompactionTests {
         }
     }
 
-    @Test("A topic where nothing happens is compacted in the end")
+    @Test("An idle topic is eventually compacted")
     func quiet() async throws {
         try await ReplicaCluster.run(brokers: [1], configure: quick) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -142,7 +142,7 @@ struct ReplicaCompactionTests {
                 try await records(of: cluster, at: 1).map(\.offset) == [19]
             }
             let cleaner = try cluster.manager(1).cleaner
-            try await cluster.eventually("and is told of") { cleaner.status.last != nil }
+            try await cluster.eventually("it is reported") { cleaner.status.last != nil }
             let last = try #require(cleaner.status.last)
             #expect(last.summary.bytesAfter < last.summary.bytesBefore)
             #expect(cleaner.status.failedRuns == 0)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Replicas
 
-/// Replicas that are being added copy a few at a time and at a rate, and hold up nobody.
+/// Replicas that are being added copy a few at a time and throttled, and delay no writes.
 @Suite struct ReplicaCopyTests {
     private static let fromLeaders = "follower.replication.throttled.rate"
     private static let fromHere = "leader.replication.throttled.rate"
@@ -19,7 +19,7 @@ import Testing
         ])
     }
 
-    /// Creates a topic on brokers 1 and 2 with so much in each partition.
+    /// Creates a topic on brokers 1 and 2, and fills each partition.
     private func begin(
         _ cluster: ReplicaCluster, partitions: Int = 1, batches: Int, of bytes: Int
     ) async throws -> [TopicPartition] {
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test(
-        "P22: a throttled copy holds up neither its own partition's writes nor others' by the same stream",
+        "P22: a throttled copy delays no writes, to its own partition or to others on its stream",
         arguments: [fromLeaders, fromHere])
     func inSyncReplicasAreServedAtOnce(setting: String) async throws {
         try await ReplicaCluster.run { cluster in
@@ -67,7 +67,7 @@ import Testing
             try await cluster.eventually("3 has begun") {
                 try await cluster.status("t", at: 3).end > 0
             }
-            // What is there of the log would take a quarter of an hour.
+            // Copying the log at this rate would take 15 minutes.
             for number in 0..<50 {
                 _ = try await cluster.produce(["\(number)"], to: "u", at: 1)
                 _ = try await cluster.produce(["\(number)"], to: "t", at: 1)
@@ -75,14 +75,14 @@ import Testing
             #expect(try await cluster.status("t", at: 3).end < 10)
             #expect(try !isInSync(ids[0], cluster))
 
-            // Without the limit it is soon done, although somebody waits for his turn.
+            // Removing the throttle also releases a copy that is already waiting.
             set(setting, nil, in: cluster)
             try await cluster.eventually("3 is in sync") { try isInSync(ids[0], cluster) }
             #expect(try cluster.segments("t", at: 1) == cluster.segments("t", at: 3))
         }
     }
 
-    @Test("P22: a replica that was there before and only restarts comes back at full speed")
+    @Test("P22: an existing replica that restarts catches up unthrottled")
     func aReplicaThatComesBackIsNotThrottled() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             set(Self.fromLeaders, 1_000, in: cluster)
@@ -92,7 +92,7 @@ import Testing
             cluster.commit([.partitionChange(PartitionChange(id: ids[0], isr: [1]))])
             let value = String(repeating: "x", count: 100_000)
             for _ in 0..<20 { _ = try await cluster.produce([value], to: "t", at: 1) }
-            // Not earlier: it would be in sync before there is much.
+            // Start it only now, or it would be in sync before there is a backlog.
             add(ids, in: cluster)
             try await cluster.start(2)
             try await cluster.eventually("2 is in sync") {
@@ -102,7 +102,7 @@ import Testing
         }
     }
 
-    @Test("L28: copying is never faster than what is set", arguments: [fromLeaders, fromHere])
+    @Test("L28: copying never exceeds the throttle", arguments: [fromLeaders, fromHere])
     func theRateIsKept(setting: String) async throws {
         try await ReplicaCluster.run { cluster in
             let rate = 1_000_000
@@ -115,7 +115,7 @@ import Testing
             }
             let copied = try cluster.manager(3).environment.copySpeed.toHere.count.copied
             #expect(copied >= 3_000_000)
-            // The last answers need not be paid for, nor what a pause had saved. A busy machine only takes longer.
+            // The last responses and the saved-up burst are not throttled. A busy machine only takes longer.
             let paid = 3_000_000 - 3 * 200_000 - rate / 5
             let time = ContinuousClock.now - start
             #expect(time > .milliseconds(Int64(paid) * 1_000 / Int64(rate)))
@@ -134,7 +134,7 @@ import Testing
                     replica?.assignment?.addingReplicas == [3]
                 }.get() ?? false
             }
-            // Their leader refuses these, as it does not know that 3 is to have them.
+            // Their leader rejects these fetches, because it does not know that 3 is a replica.
             cluster.deafen(1)
             add(stuck, in: cluster)
             cluster.listen(3)

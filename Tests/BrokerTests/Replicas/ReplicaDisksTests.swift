@@ -21,12 +21,12 @@ struct ReplicaDisksTests {
         try ReplicaDisks(paths: [path], fileSystem: fileSystem, logger: logger)
     }
 
-    /// A full disk on which no file can be made.
+    /// A full disk on which no file can be created.
     private static func noRoom(_ call: FaultyDisk.Call) -> Int32? {
         ["create", "make"].contains(call.operation) ? ENOSPC : nil
     }
 
-    @Test("C12: a topic of any name can be made again after a deletion that a crash cut short")
+    @Test("C12: a topic of any name can be recreated after a crash interrupted its deletion")
     func aDeletionCutShortDoesNotHaunt() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         for length in [1, 249] {
@@ -35,12 +35,12 @@ struct ReplicaDisksTests {
             let fullDisk = FaultyDisk()
             var disks = try disks(fullDisk)
             try writeRecords(to: folder, on: disks)
-            // All that is on disk of the deletion is the folder's new name.
+            // Only the rename of the folder has reached the disk.
             fullDisk.fail(Self.noRoom)
             let opened = try disks.openLog(folder, topicID: topicID, config: LogConfig())
             _ = try disks.disks[0].directory.deleteLog(opened.log)
             disks.close(clean: false, brokerEpoch: .none)
-            // There is no room yet when the broker starts again.
+            // The disk is still full when the broker restarts.
             disks = try self.disks(fullDisk)
             fullDisk.fail(nil)
             let new = try disks.openLog(folder, topicID: .random(), config: LogConfig())
@@ -75,7 +75,7 @@ struct ReplicaDisksTests {
         #expect(try self.disks().disks[0].directory.checkpoint(of: folder.name) == LogCheckpoint())
     }
 
-    @Test("S8: a log that a full disk had no room for at all is made, or deleted, later")
+    @Test("S8: a log that could not be created on a full disk is created or deleted later")
     func notEvenAFolder() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let fullDisk = FaultyDisk()
@@ -111,7 +111,7 @@ struct ReplicaDisksTests {
     }
 
     @Test(
-        "New logs go where there are the fewest, or where there is more room when one is nearly full"
+        "New logs go to the directory with the fewest, or with more free space if one is nearly full"
     )
     func placement() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -151,7 +151,7 @@ struct ReplicaDisksTests {
     }
 
     @Test(
-        "C5: a stop is proven by every directory that is open, and one that was out of use is no hindrance"
+        "C5: a clean shutdown needs the marker in every open directory, but not in an offline one"
     )
     func proofOfACleanStop() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -167,7 +167,7 @@ struct ReplicaDisksTests {
         #expect(disks.previousBrokerEpoch == 6 && disks.isDirectoryBehind)
         disks.disks[1].directory.health.fail("broken")
         disks.close(clean: true, brokerEpoch: 7)
-        // It is back without having stopped in order.
+        // It is back without a clean shutdown.
         disks = try several(["a", "b"], disk)
         #expect(disks.previousBrokerEpoch == .none)
         disks.close(clean: true, brokerEpoch: 8)
@@ -201,7 +201,7 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
     }
 
-    @Test("S16: a log that was given up while its directory was failed is not taken for a new one")
+    @Test("S16: a log that was removed while its directory was offline is not reused for a new one")
     func reopeningRemovesUnusedLogs() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let disks = try several()
@@ -215,7 +215,7 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
     }
 
-    @Test("A directory is not left out for one failed sync at the start")
+    @Test("One failed sync at startup does not take a directory offline")
     func failedSyncAtTheStart() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let disk = FaultyDisk()
@@ -225,7 +225,7 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
     }
 
-    @Test("D14: a directory that another process uses is no broken one")
+    @Test("D14: a directory that another process has locked does not count as failed")
     func inUse() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let other = try LogDirectory.open(path + "/b")
@@ -233,14 +233,14 @@ struct ReplicaDisksTests {
         _ = try other.close(clean: true)
     }
 
-    @Test("Of two copies of a log, the one made under the later registration counts")
+    @Test("Of two copies of a log, the one created under the later registration is used")
     func copies() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let (old, new) = (try several(["a"]), try several(["b"]))
         for (disks, epoch) in [(old, BrokerEpoch(5)), (new, BrokerEpoch(6))] {
             let opened = try disks.openLog(
                 folder(0), topicID: topicID, brokerEpoch: epoch, config: LogConfig())
-            // Of another topic of that name, which is no more.
+            // A log of a deleted topic with the same name.
             _ = try disks.openLog(
                 folder(1), topicID: epoch == 6 ? .random() : topicID, brokerEpoch: epoch,
                 config: LogConfig())
@@ -265,7 +265,7 @@ struct ReplicaDisksTests {
     }
 
     @Test(
-        "P1: an older copy with records is set aside, and used if the newer is empty and nobody else leads"
+        "P1: an older copy with records is quarantined, and used if the newer is empty and no broker leads"
     )
     func emptyCopies() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -274,7 +274,7 @@ struct ReplicaDisksTests {
             try write(to: folder(partition), on: old, epoch: 5)
         }
         old.close(clean: true, brokerEpoch: 5)
-        // The directory was left out.
+        // The directory was offline.
         let new = try several(["b"])
         try write(to: folder(0), on: new, epoch: 6)
         _ = try new.openLog(folder(1), topicID: topicID, brokerEpoch: 6, config: LogConfig())
@@ -294,7 +294,7 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
     }
 
-    @Test("Of two copies of which one's order can't be read, none is used")
+    @Test("Neither of two copies is used if the creation order of one is unreadable")
     func unreadableOrder() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         for name in ["a", "b"] {
@@ -316,7 +316,7 @@ struct ReplicaDisksTests {
     }
 
     @Test(
-        "A log that is gone, though records were committed, is a damaged one, also after a restart")
+        "A missing log that had committed records is corrupt, also after a restart")
     func missingLog() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         var disks = try several(["a"])
@@ -342,7 +342,7 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
     }
 
-    @Test("What a move that runs is copying is not taken for what an earlier one left")
+    @Test("The copy of a running move is not mistaken for the leftover of an earlier one")
     func leftoversOfMoves() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         let left = "\(path)/a/t-0.1.future"
@@ -361,10 +361,10 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
     }
 
-    // MARK: What nobody knows
+    // MARK: Strays
 
     @Test(
-        "A log whose topic is unknown is set aside, and comes back when it is known again"
+        "A log of an unknown topic is quarantined, and restored when the topic is known again"
     )
     func unknownTopics() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -373,13 +373,13 @@ struct ReplicaDisksTests {
             try write(to: folder(partition), on: disks, epoch: 5)
         }
         disks.close(clean: true, brokerEpoch: 5)
-        // All controllers have begun anew.
+        // The controllers have lost all metadata.
         disks = try several(["a", "b"])
         disks.know(LogFates(broker: 1))
         disks.removeUnassigned()
         for disk in disks.disks { #expect(try disk.directory.partitionFolders() == []) }
         #expect(try disks.disks.map { try $0.directory.strays().count } == [2, 1])
-        // Somebody makes a topic of that name.
+        // A new topic with the same name is created.
         let new = try disks.openLog(folder(0), topicID: .random(), config: LogConfig())
         #expect(new.log.logEndOffset == 0 && new.report == nil)
         disks.close(clean: false, brokerEpoch: .none)
@@ -395,7 +395,7 @@ struct ReplicaDisksTests {
         disks.close(clean: false, brokerEpoch: .none)
     }
 
-    @Test("B10: the log of a deleted topic goes, also if it was set aside before that was known")
+    @Test("B10: a deleted topic's log is deleted, even if it was quarantined earlier")
     func deletedTopics() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         var disks = try several(["a"])
@@ -417,14 +417,14 @@ struct ReplicaDisksTests {
     }
 
     @Test(
-        "S4: records of which nobody can tell whose they are are set aside, and the replica is damaged"
+        "S4: records with an unreadable topic id are quarantined, and the replica is corrupt"
     )
     func unreadableID() throws {
         defer { try? FileManager.default.removeItem(atPath: path) }
         var disks = try several(["a"])
         try write(to: folder(0), on: disks, epoch: 5)
         disks.close(clean: false, brokerEpoch: .none)
-        // As an earlier release left it, with another id after a digit has changed.
+        // The format of an earlier release, in which a changed digit yields another id.
         let text = "version: 0\ntopic_id: \(TopicID.random())\n"
         try Data(text.utf8).write(to: URL(fileURLWithPath: path + "/a/t-0/partition.metadata"))
         for _ in 0..<2 {
@@ -440,7 +440,7 @@ struct ReplicaDisksTests {
         }
     }
 
-    /// What is known while the topic `t` has so many partitions here.
+    /// Returns the log dispositions when topic `t` has this many partitions here.
     private func assigned(_ partitions: Int32) throws -> LogFates {
         var image = MetadataImage()
         try image.apply(.topic(id: topicID, name: "t"), at: 0)
@@ -456,7 +456,7 @@ struct ReplicaDisksTests {
 
     private let topicID = TopicID.random()
 
-    /// Leaves the partition's log with a record.
+    /// Writes a record to the partition's log.
     private func write(
         to folder: PartitionFolder, on disks: ReplicaDisks, epoch: BrokerEpoch
     ) throws {
@@ -472,7 +472,7 @@ struct ReplicaDisksTests {
         try disk.directory.closeLog(log)
     }
 
-    /// Leaves the partition's log with what a checkpoint notes of it.
+    /// Writes records to the partition's log, and checkpoints them.
     private func writeRecords(to folder: PartitionFolder, on disks: ReplicaDisks) throws {
         let (log, disk, _) = try disks.openLog(folder, topicID: topicID, config: LogConfig())
         try log.truncateFully(andStartAt: 5)

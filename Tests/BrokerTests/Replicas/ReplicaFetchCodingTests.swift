@@ -92,7 +92,7 @@ struct ReplicaFetchCodingTests {
         #expect(String(buffer: bytes) == "defg")
     }
 
-    @Test("D15: cut and random messages are refused, never a crash")
+    @Test("D15: truncated and random messages are rejected without a crash")
     func nonsenseIsRefused() {
         var generator = SeededGenerator(seed: 7)
         for _ in 0..<2_000 {

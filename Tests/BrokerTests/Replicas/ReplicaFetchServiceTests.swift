@@ -11,9 +11,9 @@ import Testing
 @testable import RPCServer
 @testable import Replicas
 
-/// What followers are answered, and when, over a connection.
+/// The responses that followers receive over a connection, and their timing.
 @Suite struct ReplicaFetchServiceTests {
-    /// A follower by hand: broker 2, which is registered and runs nothing.
+    /// A scripted follower: broker 2, which is registered but not running.
     private struct Follower {
         let cluster: ReplicaCluster
         let client: RPCClient
@@ -42,7 +42,7 @@ import Testing
                     words: words))
         }
 
-        /// Begins a stream.
+        /// Opens a stream.
         func follow(_ words: FollowerWord...) -> Stream { follow(words) }
 
         func follow(
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    /// A stream of the follower's, and all that came on it.
+    /// A follower's stream, and everything received on it.
     private struct Stream {
         final class Heard: Sendable {
             let answers = Mutex<[FollowerAnswer]>([])
@@ -93,7 +93,7 @@ import Testing
             }
         }
 
-        /// The questions to which records came, and how many bytes.
+        /// The fetches whose responses had records.
         var records: [UInt64] {
             answers.filter { $0.content.byteCount > 0 }.map(\.question)
         }
@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    /// Whether the follower waits for an answer.
+    /// Returns whether the follower has a pending fetch.
     private func isWaiting(_ cluster: ReplicaCluster) async throws -> Bool {
         let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
         return try await replica.eventLoop.submit {
@@ -146,7 +146,7 @@ import Testing
             let current = follower.follow(position)
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
             let stale = follower.follow([position], brokerEpoch: 1)
-            try await cluster.eventually("it is refused") { !stale.partitionErrors.isEmpty }
+            try await cluster.eventually("it is rejected") { !stale.partitionErrors.isEmpty }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("the other gets the record") { current.records == [1] }
             stale.stream.cancel()
@@ -171,7 +171,7 @@ import Testing
             let stream = follower.follow(follower.word(0, question: 1))
             try await cluster.eventually("it gets the first record") { stream.records == [1] }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
-            // It has the record, and does not ask for more yet.
+            // The follower reports the record, but does not fetch more yet.
             stream.tell(follower.word(1, question: 1))
             try await cluster.eventually("the record is committed") {
                 try await cluster.status("t", at: 1).highWatermark == 1
@@ -186,7 +186,7 @@ import Testing
     @Test func aNewerHighWatermarkLeavesTheQuestionOpenAndIsToldOnce() async throws {
         try await withFollower { cluster, follower in
             let stream = follower.follow(follower.word(1, question: 1))
-            try await cluster.eventually("it hears of the high watermark") {
+            try await cluster.eventually("it receives the high watermark") {
                 stream.answers.map(\.highWatermark) == [1]
             }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
@@ -204,19 +204,19 @@ import Testing
             try await cluster.eventually("it waits no longer") { try await !isWaiting(cluster) }
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             stream.tell(follower.word(2, highWatermark: 1, question: 2))
-            try await cluster.eventually("it hears of the high watermark") {
+            try await cluster.eventually("it receives the high watermark") {
                 stream.answers.map(\.question) == [2]
             }
             stream.stream.cancel()
         }
     }
 
-    @Test("P11: who has to be heard from anew is asked to tell where it is")
+    @Test("P11: a follower whose progress was reset is asked to report its position again")
     func whatIsForgottenIsAskedForAgain() async throws {
         try await withFollower { cluster, follower in
             let stream = follower.follow(follower.word(1, highWatermark: 1, question: 1))
             try await cluster.eventually("it waits") { try await isWaiting(cluster) }
-            // By somebody else's decision, so that what it told counts no longer.
+            // The controller has removed the follower, so its reported position no longer counts.
             cluster.commit([.partitionChange(PartitionChange(id: follower.id, isr: [1]))])
             try await cluster.eventually("it is asked") { stream.answers.map(\.question) == [1] }
             stream.tell(follower.word(1, highWatermark: 1, question: 2))
@@ -240,7 +240,7 @@ import Testing
         }
     }
 
-    /// Otherwise each new stream of a follower would leave all its partitions behind for as long as a disk hangs.
+    /// Otherwise each replaced stream would leak its partitions for as long as a disk hangs.
     @Test func aStreamThatIsOverWaitsForNoDisk() async throws {
         try await withFollower { cluster, follower in
             let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
@@ -266,7 +266,7 @@ import Testing
         }
     }
 
-    /// What waits to be sent to the follower, on all loops of the leader.
+    /// Returns the bytes that wait to be sent to the follower, on all event loops of the leader.
     private func unsentBytes(
         _ cluster: ReplicaCluster, _ ids: [TopicPartition]
     ) async throws -> Int {
@@ -280,7 +280,7 @@ import Testing
         return bytes.values.reduce(0, +)
     }
 
-    @Test("A follower that takes nothing in costs bounded memory, whatever it asks for")
+    @Test("A follower that reads nothing costs bounded memory, whatever it fetches")
     func slowFollowersCostBoundedMemory() async throws {
         try await withFollower { cluster, follower in
             let topic = TopicID.random()
@@ -301,7 +301,7 @@ import Testing
             // The follower allows a megabyte; each of the two loops may have gone beyond its half by one batch.
             #expect(try await unsentBytes(cluster, ids) <= (1 << 20) + 2 * (size + 1_000))
             #expect(stream.records.count < ids.count)
-            try await cluster.eventually("all comes once it is taken in") {
+            try await cluster.eventually("everything arrives once the follower reads") {
                 stream.stream.consume(1 << 20)
                 return stream.records.count == ids.count
             }
@@ -309,7 +309,7 @@ import Testing
         }
     }
 
-    /// What is written in bulk to other partitions does not hold up a single record.
+    /// Bulk writes to other partitions do not delay a single record.
     @Test func littleIsSentBeforeMuch() async throws {
         try await withFollower { cluster, follower in
             let topic = TopicID.random()

@@ -87,7 +87,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test("L6: a silent follower leaves the ISR, and writes go on; it catches up and returns")
+    @Test("L6: a silent follower leaves the ISR and writes resume; it catches up and rejoins")
     func aSilentFollowerLeavesAndReturns() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -104,7 +104,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test("P16, L20: below min ISR acks=all is refused, and what waits fails as unknown")
+    @Test("P16, L20: below min ISR acks=all is rejected, and pending writes fail as unknown")
     func belowMinISRWritesFail() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             _ = try cluster.createTopic("t")
@@ -145,7 +145,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test("L3: what a deposed leader alone had is cut off, and nobody has read it")
+    @Test("L3: a deposed leader's unreplicated records are truncated, and were never readable")
     func aDeposedLeadersSuffixIsTruncated() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -155,7 +155,7 @@ struct ReplicaManagerTests {
             try await cluster.eventually("2 leads") {
                 try await cluster.status("t", at: 2).isLeader
             }
-            // Fetches of the old epoch may still be parked at 1; their answers come too late.
+            // Fetches of the old epoch may still be pending at broker 1; their responses arrive too late.
             for number in 0..<5 {
                 _ = try await cluster.produce(["lost \(number)"], to: "t", at: 1, acks: .leader)
             }
@@ -174,14 +174,14 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test("C12: a topic created again under its old name inherits nothing")
+    @Test("C12: a topic recreated under its old name inherits nothing")
     func aTopicCreatedAgainIsEmpty() async throws {
         try await ReplicaCluster.run { cluster in
             let old = try cluster.createTopic("t")
             _ = try await cluster.produce(["old"], to: "t", at: 1)
             cluster.commit([.removeTopic(old)])
             let new = try cluster.createTopic("t")
-            try await cluster.eventually("broker 1 has heard of it") {
+            try await cluster.eventually("broker 1 has applied it") {
                 try cluster.manager(1).replica(topic: "t", partition: 0)?.id.topic == new
             }
             let outcome = try await cluster.produce(["new"], to: "t", at: 1)
@@ -211,7 +211,7 @@ struct ReplicaManagerTests {
     }
 
     @Test(
-        "P1: when the metadata have lost a topic its records stay, and are back with it",
+        "P1: a topic that the metadata has lost keeps its records, and is restored with them",
         arguments: [true, false])
     func metadataAreLost(whileBrokersRun: Bool) async throws {
         try await ReplicaCluster.run { cluster in
@@ -224,7 +224,7 @@ struct ReplicaManagerTests {
             if !whileBrokersRun { for broker in brokers { try await cluster.start(broker) } }
             for broker in brokers {
                 let directory = try cluster.manager(broker).disks.disks[0].directory
-                try await cluster.eventually("broker \(broker) has set it aside") {
+                try await cluster.eventually("broker \(broker) has quarantined it") {
                     try directory.strays().map(\.topicID) == [topic]
                 }
             }
@@ -245,7 +245,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test("Replicas whose logs are newer than the metadata wait, say so, and cut nothing off")
+    @Test("Replicas whose logs are newer than the metadata report that and truncate nothing")
     func metadataAreOlderThanLogs() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t")
@@ -255,7 +255,7 @@ struct ReplicaManagerTests {
                 _ = try await cluster.produce(["by \(leader)"], to: "t", at: leader)
             }
             for broker: NodeID in [1, 2, 3] { await cluster.stop(broker) }
-            // The controllers are back with what they had when the topic was new.
+            // The controllers are restored to the time when the topic was created.
             cluster.loseMetadata()
             let state = PartitionState(replicas: [1, 2, 3], isr: [1, 2, 3], leader: 1)
             cluster.commit([.topic(id: topic, name: "t"), .partition(id, state)])
@@ -280,7 +280,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test("A log of which nobody can tell whose it is can be used, if no other has the records")
+    @Test("A log with an unreadable topic id can be used if no other replica has the records")
     func onlyLogIsUnreadable() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             let topic = try cluster.createTopic("t", replicas: [1])
@@ -362,7 +362,7 @@ struct ReplicaManagerTests {
     }
 
     @Test(
-        "P14: what is unpacked on another thread keeps its connection's order, and holds up no other"
+        "P14: batches validated on a worker keep their connection's order, and block no other connection"
     )
     func batchesThatAreLongToUnpackKeepTheirOrder() async throws {
         func batch(_ value: ByteBuffer, _ sequence: Int32) -> ByteBuffer {
@@ -390,7 +390,7 @@ struct ReplicaManagerTests {
         }
     }
 
-    @Test("S4: a damaged replica alone goes offline, and says why")
+    @Test("S4: only the corrupt replica goes offline, and reports the reason")
     func aDamagedReplicaAloneGoesOffline() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("bad", replicas: [1])
@@ -398,7 +398,7 @@ struct ReplicaManagerTests {
             _ = try await cluster.produce(["x", "y", "z"], to: "bad", at: 1)
             _ = try await cluster.produce(["x"], to: "good", at: 1)
             await cluster.stop(1)
-            // As after a crash: nothing is trusted unread.
+            // As after a crash, so that the log is verified.
             try LocalFileSystem.local.remove("\(cluster.directory)/1/.clean-shutdown")
             let path = "\(cluster.directory)/1/bad-0/00000000000000000000.log"
             let file = try LocalFileSystem.local.open(path, .readWrite)

@@ -68,7 +68,7 @@ struct ReplicaProducersTests {
             try await check(at: 1)
             cluster.elect(2, isr: [1, 2, 3], of: id)
             try await check(at: 2)
-            // From what it has on disk.
+            // The producer state is loaded from disk.
             await cluster.stop(3)
             try await cluster.start(3)
             cluster.elect(3, isr: [1, 2, 3], of: id)
@@ -141,7 +141,7 @@ struct ReplicaProducersTests {
                     batch(sequence: 0, ["a"]), to: "t", at: 1, timeout: .milliseconds(50))
             }
             #expect(second == .requestTimedOut)
-            // It waits below a later one.
+            // The duplicate waits at a lower offset than a later write.
             async let later = cluster.produce(batch(sequence: 1, ["b"]), to: "t", at: 1)
             try await cluster.eventually("that is appended") {
                 try await cluster.status("t", at: 1).end == 3
@@ -159,17 +159,17 @@ struct ReplicaProducersTests {
         let start = MonotonicTime.zero + .seconds(1_000_000)
         var expiry = ProducerExpiry(expiration: .seconds(800), end: 50, now: start)
         #expect(expiry.nextPass == start + .seconds(100))
-        // What was there when the log was opened may have been idle for long.
+        // Producers that were in the log when it was opened may have been idle for long.
         #expect(expiry.pass(now: start + .seconds(100), end: 60) == 50)
         #expect(expiry.pass(now: start + .seconds(200), end: 70) == 50)
         #expect(expiry.pass(now: start + .seconds(899), end: 80) == 50)
         #expect(expiry.pass(now: start + .seconds(900), end: 80) == 60)
         #expect(expiry.pass(now: start + .seconds(1_698), end: 90) == 70)
-        // Not above where the log ends.
+        // The limit never exceeds the log end offset.
         #expect(expiry.pass(now: start + .seconds(1_900), end: 75) == 75)
     }
 
-    /// Nobody could end it, and nothing after it would ever be stable.
+    /// No coordinator would end it, so the last stable offset would never advance.
     @Test func noTransactionBeginsWithoutACoordinator() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -278,7 +278,7 @@ struct ReplicaProducersTests {
                     && copy.lastStableOffset == 7
             }
 
-            // What goes over the wire is what comes out.
+            // The result survives a round trip through the wire format.
             let answer = outcome.pieces.reduce(into: ByteBuffer()) {
                 $0.writeImmutableBuffer($1)
             }

@@ -63,7 +63,7 @@ struct ReplicaPurgeTests {
         }
     }
 
-    /// - Parameter epoch: that of producer 7, for a record of a transaction.
+    /// - Parameter epoch: the epoch of producer 7, for a transactional record.
     private func record(_ key: String, _ value: String?, epoch: Int16? = nil) -> ByteBuffer {
         var builder = RecordBatchBuilder(isTransactional: epoch != nil)
         if let epoch {

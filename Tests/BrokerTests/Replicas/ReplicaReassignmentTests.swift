@@ -5,14 +5,14 @@ import Testing
 
 @testable import Replicas
 
-/// Replicas that come to a broker, and go, while the partition is in use.
+/// Replicas that are added to and removed from a broker while the partition is in use.
 @Suite("Reassigned replicas")
 struct ReplicaReassignmentTests {
     private func hasLog(_ broker: NodeID, _ cluster: ReplicaCluster) -> Bool {
         FileManager.default.fileExists(atPath: "\(cluster.directory)/\(broker)/t-0")
     }
 
-    /// The partition goes from brokers 1 and 2 to 2 and 3.
+    /// Reassigns the partition from brokers 1 and 2 to 2 and 3.
     private func move(_ id: TopicPartition, _ cluster: ReplicaCluster) async throws {
         cluster.commit([
             .partitionChange(
@@ -30,7 +30,7 @@ struct ReplicaReassignmentTests {
         ])
     }
 
-    @Test("L26: a new replica copies the log, and that of the old one is deleted")
+    @Test("L26: a new replica copies the log, and the old replica's log is deleted")
     func aReplicaMovesAndComesBack() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
@@ -44,7 +44,7 @@ struct ReplicaReassignmentTests {
             try await cluster.eventually("1 has deleted its log") { !hasLog(1, cluster) }
             #expect(try cluster.manager(1).disks.strayCount == 0)
 
-            // It begins anew, whatever it once told.
+            // The replica starts from scratch, whatever it reported earlier.
             cluster.commit([
                 .partitionChange(
                     PartitionChange(
@@ -57,7 +57,7 @@ struct ReplicaReassignmentTests {
         }
     }
 
-    @Test("A broker that was down when its replica was taken away deletes the log when it starts")
+    @Test("A broker that was down when its replica was removed deletes the log at startup")
     func aLogGoesAtTheNextStart() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
@@ -73,8 +73,8 @@ struct ReplicaReassignmentTests {
         }
     }
 
-    /// The controllers were restored from a backup: since then the replica may have come back, and be the last.
-    @Test("A broker that can't tell how old the metadata are deletes no log of a former replica")
+    /// The controllers were restored from a backup; the replica may since have been re-added, and be the last one.
+    @Test("A broker whose metadata may be stale does not delete the log of a former replica")
     func aLogIsKeptFromMetadataThatMayBeOlder() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
@@ -84,10 +84,10 @@ struct ReplicaReassignmentTests {
             await cluster.stop(1)
             try await move(id, cluster)
             try await cluster.start(1, mayMetadataBeOlder: true)
-            try await cluster.eventually("1 has set its log aside") {
+            try await cluster.eventually("1 has quarantined its log") {
                 try cluster.manager(1).disks.strayCount == 1
             }
-            // What the metadata take away from now on is newer than they were.
+            // Removals from now on are newer than the restored metadata.
             cluster.commit([
                 .partitionChange(
                     PartitionChange(
@@ -108,9 +108,9 @@ struct ReplicaReassignmentTests {
         }
     }
 
-    /// It was deleted when the replica was taken away, which these metadata know nothing of: with an empty log this
-    /// broker could lead, and the others would cut theirs off.
-    @Test("A log that older metadata count on, and that is nowhere, is reported as lost")
+    /// The restored metadata does not know that the replica was removed and its log deleted. With an empty log this
+    /// broker could lead, and the others would truncate theirs.
+    @Test("A missing log that restored metadata relies on is reported as lost")
     func aMissingLogIsLostForMetadataThatMayBeOlder() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
@@ -125,12 +125,12 @@ struct ReplicaReassignmentTests {
         }
     }
 
-    @Test("A log that knows of more than the metadata is set aside, and not deleted")
+    @Test("A log with a later epoch than the metadata is quarantined, not deleted")
     func aNewerLogIsKept() async throws {
         try await ReplicaCluster.run { cluster in
             let topic = try cluster.createTopic("t", replicas: [1, 2])
             let id = TopicPartition(topic: topic, partition: 0)
-            // Broker 1 has led in a later epoch than the one in which its replica is said to have gone.
+            // Broker 1 has led in a later epoch than the one in which the metadata says its replica was removed.
             cluster.commit([
                 .partitionChange(PartitionChange(id: id, leader: .broker(1), leaderEpoch: 9))
             ])
@@ -145,7 +145,7 @@ struct ReplicaReassignmentTests {
                     PartitionChange(id: id, replicas: [2], isr: [2], leader: .broker(2))),
             ])
             try await cluster.start(1)
-            try await cluster.eventually("1 has set its log aside") {
+            try await cluster.eventually("1 has quarantined its log") {
                 try cluster.manager(1).disks.strayCount == 1
             }
         }

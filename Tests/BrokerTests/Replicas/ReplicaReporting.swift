@@ -4,7 +4,7 @@ import Essentials
 @testable import NodeCore
 
 extension ReplicaReport {
-    /// What a controller says that takes every report.
+    /// The response of a controller that accepts every report.
     var accepted: [ReplicaReportAnswer] {
         replicas.map { ReplicaReportAnswer(id: $0.id) }
     }

@@ -10,7 +10,7 @@ import Testing
 
 @testable import Replicas
 
-@Suite("Old records go")
+@Suite("Retention and DeleteRecords")
 struct ReplicaRetentionTests {
     private let quick: @Sendable (inout ReplicaManager.Options) -> Void = { options in
         options.node.retentionCheckInterval = .milliseconds(20)
@@ -62,7 +62,7 @@ struct ReplicaRetentionTests {
 
     // The records of these tests are from 2023.
 
-    @Test("By age, while the topic is quiet, from every replica, when the setting changes")
+    @Test("A lower retention.ms deletes an idle topic's records from every replica")
     func age() async throws {
         try await ReplicaCluster.run(configure: quick) { cluster in
             _ = try cluster.createTopic("t")
@@ -82,7 +82,7 @@ struct ReplicaRetentionTests {
             #expect(await code { try await cluster.batches("t", at: 1) } == .offsetOutOfRange)
             set("retention.ms", "-1", in: cluster)
             #expect(try await cluster.produce(["new"], to: "t", at: 1).baseOffset == 5)
-            // Nothing comes back with a restart.
+            // A restart restores no deleted records.
             for broker: NodeID in [1, 2, 3] {
                 await cluster.stop(broker)
                 try await cluster.start(broker)
@@ -93,7 +93,7 @@ struct ReplicaRetentionTests {
         }
     }
 
-    @Test("By size, as segments get smaller while the log is open")
+    @Test("Size-based retention applies when the segment size is lowered at run time")
     func size() async throws {
         try await ReplicaCluster.run(brokers: [1, 2], configure: quick) { cluster in
             _ = try cluster.createTopic("t", replicas: [1, 2])
@@ -110,7 +110,7 @@ struct ReplicaRetentionTests {
             try await cluster.eventually("also on the follower") {
                 try await start(cluster, at: 2) == first
             }
-            // Their files go a moment later.
+            // The files are deleted a moment later.
             try await cluster.eventually("only the rest is there") {
                 try files(".log", cluster, at: 1).count == files(".log", cluster, at: 2).count
                     && files(".deleted", cluster, at: 1).isEmpty
@@ -121,7 +121,7 @@ struct ReplicaRetentionTests {
     }
 
     @Test(
-        "D13: a step of the clock makes retention err by no more than the step, and no timer moves")
+        "D13: a clock step shifts retention by at most the step, and moves no timer")
     func clockSteps() async throws {
         let day: Int64 = 86_400_000
         let clock = SteppingClock(1_700_000_000_000 + day)
@@ -135,11 +135,13 @@ struct ReplicaRetentionTests {
             _ = try cluster.createTopic("t", replicas: [1])
             set("retention.ms", "\(3 * day)", in: cluster)
             _ = try await cluster.produce(["x"], to: "t", at: 1)
-            // Two days old at most, whatever the clock says: it is kept for one more.
+            // The record is at most two days old by the clock, so it is kept for another day.
             for step in [day, -day, -day, day, day] {
                 clock.step(by: step)
                 let readings = clock.readings
-                try await cluster.eventually("the checks go on") { clock.readings > readings + 3 }
+                try await cluster.eventually("the checks continue") {
+                    clock.readings > readings + 3
+                }
                 #expect(try await start(cluster, at: 1) == 0)
                 let outcome = try await cluster.produce(["y"], to: "t", at: 1)
                 #expect(outcome.count == 1)
@@ -151,18 +153,18 @@ struct ReplicaRetentionTests {
         }
     }
 
-    @Test("Not where compaction alone decides")
+    @Test("No records are deleted with cleanup.policy=compact")
     func compacted() async throws {
         try await ReplicaCluster.run(brokers: [1], configure: quick) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             set("cleanup.policy", "compact", in: cluster)
             set("retention.ms", "1", in: cluster)
-            // The topic takes records before the broker has heard of these configs.
+            // The topic accepts records before the broker has applied these configs.
             try await cluster.manager(1).controlLoop.submit {}.get()
             _ = try await cluster.produce(["x"], keys: ["k"], to: "t", at: 1)
             #expect(await code { try await delete(before: 1, in: cluster) } == .policyViolation)
             for _ in 0..<5 {
-                // Each is after a check that began after the last.
+                // Each iteration waits for a check that started after the previous one.
                 try await Task.sleep(for: .milliseconds(20))
                 #expect(try await start(cluster, at: 1) == 0)
             }
@@ -171,7 +173,7 @@ struct ReplicaRetentionTests {
         }
     }
 
-    @Test("On request, from every in-sync replica before the answer")
+    @Test("DeleteRecords reaches every in-sync replica before the response")
     func deletion() async throws {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("t")
@@ -194,7 +196,7 @@ struct ReplicaRetentionTests {
         }
     }
 
-    @Test("A replica that was away learns of it when it is back, and of nothing below")
+    @Test("A replica that was down adopts the log start offset, and fetches nothing below it")
     func away() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(3)) { cluster in
             _ = try cluster.createTopic("t")
@@ -215,7 +217,7 @@ struct ReplicaRetentionTests {
     }
 }
 
-/// A clock on the wall that moves by steps only, and knows how often it was looked at.
+/// A wall clock that moves only in steps, and counts its readings.
 private final class SteppingClock: Sendable {
     private let state: Mutex<(now: Int64, readings: Int)>
 

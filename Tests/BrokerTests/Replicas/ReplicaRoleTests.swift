@@ -10,18 +10,18 @@ import Testing
 
 @Suite("Replicas change their roles")
 struct ReplicaRoleTests {
-    @Test("A flush under way when the leader epoch changes is still made known to the leader")
+    @Test("A flush in progress when the leader epoch changes is still reported to the leader")
     func aFlushAcrossEpochsIsMadeKnown() async throws {
-        // Nobody is to leave the ISR for it meanwhile.
+        // No replica may leave the ISR meanwhile.
         try await ReplicaCluster.run(maxReplicaLag: .seconds(300)) { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
             _ = try await cluster.produce(["first"], to: "t", at: 1)
             let replica = try #require(try cluster.manager(2).replica(topic: "t", partition: 0))
-            // As if a flush of broker 2 took its time.
+            // Simulate a slow flush on broker 2.
             let begins = try await replica.eventLoop.submit { replica.flushState.begin() }.get()
             #expect(begins)
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
-            try await cluster.eventually("2 has it, but not for sure") {
+            try await cluster.eventually("2 has the record, but not durably") {
                 let status = try await cluster.status("t", at: 2)
                 return status.end == 2 && status.durable == 1
             }

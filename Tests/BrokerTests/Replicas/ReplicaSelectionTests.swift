@@ -11,7 +11,7 @@ import Testing
 @testable import Quorum
 @testable import Replicas
 
-/// Where leaders send their readers.
+/// How leaders choose the preferred read replica.
 @Suite struct ReplicaSelectionTests {
     private func selection(
         _ policy: ReplicaSelectorPolicy, served: [NodeID: Int64] = [:]
@@ -23,7 +23,7 @@ import Testing
         return ReplicaSelection(policy: policy, leader: all[0], followers: Array(all[1...]))
     }
 
-    /// How many of a thousand readers go to each broker.
+    /// Returns how many of 1,000 readers each broker gets.
     private func shares(_ selection: ReplicaSelection, _ rack: String) -> [NodeID: Int] {
         (0..<1000).reduce(into: [:]) { counts, reader in
             counts[selection.choice(for: rack, reader: UInt64(reader)), default: 0] += 1
@@ -123,7 +123,7 @@ import Testing
                 }.get()
             }
             for (rack, replica) in [("b", 2), ("c", 3)] as [(String, NodeID)] {
-                // A leader names only followers that it has heard of lately.
+                // A leader prefers only followers with recent contact.
                 try await cluster.eventually("a replica in rack \(rack) is named") {
                     let outcome = try await fetch(rack)
                     guard outcome.preferredReplica != nil else { return false }
@@ -150,7 +150,7 @@ import Testing
             try await cluster.eventually("a replica is named again") {
                 try await fetch("b").preferredReplica == 2
             }
-            // It is still in sync, but has not been heard of for some time.
+            // The follower is still in sync, but has had no contact for some time.
             await cluster.stop(2)
             try await cluster.eventually("readers stay") { try await fetch("b").end == 1 }
         }

@@ -123,7 +123,7 @@ struct ReplicaSettingsTests {
     }
 
     @Test func aFollowerTakesABatchOfAnySize() async throws {
-        // Larger than what a message may be elsewhere.
+        // Larger than the usual message limit.
         let size = (64 << 20) + 1_000
         #expect(size > RPCLimits().maxMessageBytes)
         try await ReplicaCluster.run(

@@ -15,7 +15,7 @@ import Testing
 @testable import RPCServer
 @testable import Replicas
 
-/// From the first image to the first replicas, while the disk does not answer.
+/// Startup from the first metadata image to the first replicas, while the disk is blocked.
 @Suite struct ReplicaStartupTests {
     private static let broker: NodeID = 1
 
@@ -90,7 +90,7 @@ import Testing
         }
         #expect(FileManager.default.fileExists(atPath: directory + "/stray-0"))
         try await withManager(in: directory) { manager in
-            // The disk's threads are held up.
+            // The disk's threads are blocked.
             let (gate, opening) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
             for _ in 0..<2 {
                 manager.onPool {
@@ -99,7 +99,7 @@ import Testing
                 }
             }
             try await apply(try image([(kept, "kept")]), to: manager)
-            // Newer images come meanwhile, and none of them is lost.
+            // Newer images arrive meanwhile, and none is lost.
             try await apply(try image([(kept, "kept"), (later, "later")]), to: manager)
             #expect(try await !isReady(manager))
             #expect(manager.replica(topic: "kept", partition: 0) == nil)
@@ -111,8 +111,7 @@ import Testing
         }
     }
 
-    /// Partitions of topics of their own: one that nobody leads and that broker 1 is a candidate for, and one that
-    /// broker 2 leads.
+    /// Returns an image with two topics: a leaderless one that broker 1 could lead, and one that broker 2 leads.
     private func imageAfterACrash(
         _ own: TopicID, _ led: TopicID, _ others: [TopicID] = []
     ) throws -> MetadataImage {
@@ -141,7 +140,7 @@ import Testing
         while try await !hasOpened(topic, manager) { try await Task.sleep(for: .milliseconds(5)) }
     }
 
-    /// A directory with both logs, which the last process has not closed.
+    /// Returns a directory with both logs, as left by an unclean shutdown.
     private func crashedDirectory(_ own: TopicID, _ led: TopicID) async throws -> String {
         let directory = NSTemporaryDirectory() + "startup-\(UniqueID.random())"
         try FileManager.default.createDirectory(
@@ -168,7 +167,7 @@ import Testing
             try await untilReady(manager)
             #expect(try await hasOpened("own", manager))
             #expect(try await !hasOpened("led", manager))
-            // One that is given to it now is there at once.
+            // A newly assigned replica opens at once.
             let image = try imageAfterACrash(own, led, [new])
             var delta = MetadataDelta()
             delta.changedPartitions = [TopicPartition(topic: new, partition: 0)]
@@ -219,7 +218,7 @@ import Testing
     }
 
     @Test(
-        "A broker whose metadata may be older than its logs opens them all before it serves",
+        "A broker whose metadata may be older than its logs opens them all before serving",
         .timeLimit(.minutes(1)))
     func olderMetadata() async throws {
         let (own, led) = (TopicID.random(), TopicID.random())

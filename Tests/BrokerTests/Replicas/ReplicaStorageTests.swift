@@ -6,7 +6,7 @@ import Testing
 
 @testable import Replicas
 
-@Suite("Replicas' logs come and go")
+@Suite("Creating, reopening and deleting replicas' logs")
 struct ReplicaStorageTests {
     @Test func aBrokerThatStopsWhileItOpensItsLogsKeepsThem() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
@@ -34,7 +34,7 @@ struct ReplicaStorageTests {
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["x"], to: "t", at: 1)
             await cluster.stop(1)
-            // The list that a clean stop leaves tells it, too.
+            // The list that a clean shutdown writes has the topic id too.
             try LocalFileSystem.local.remove("\(cluster.directory)/1/.closed-logs")
             let path = "\(cluster.directory)/1/t-0/partition.metadata"
             let before = try LocalFileSystem.local.readFile(path)
@@ -54,8 +54,8 @@ struct ReplicaStorageTests {
             await cluster.stop(1)
             try LocalFileSystem.local.removeRecursively("\(cluster.directory)/1/t-0")
             try await cluster.start(1)
-            try await expectOffline("t", because: "damaged", in: cluster)
-            // A topic that is deleted is not missed.
+            try await expectOffline("t", because: "corrupt", in: cluster)
+            // A deleted topic is not reported as missing.
             cluster.commit([.removeTopic(id)])
             await cluster.stop(1)
         }
@@ -73,7 +73,7 @@ struct ReplicaStorageTests {
                 try file.write(bytes, at: 70)
             }
             try await cluster.start(1)
-            try await expectOffline("t", because: "damaged", in: cluster)
+            try await expectOffline("t", because: "corrupt", in: cluster)
             cluster.commit([.removeTopic(old)])
             let new = try cluster.createTopic("t", replicas: [1])
             try await cluster.eventually("the new topic's replica is there") {

@@ -10,10 +10,9 @@ import Testing
 
 @testable import Replicas
 
-/// Followers whose logs have more than their leader's.
+/// Followers whose logs have diverged from their leader's.
 @Suite(.timeLimit(.minutes(10))) struct ReplicaTruncationTests {
-    /// Lets broker 1 have records that the leader after it has not, and calls `body` before it hears of
-    /// that leader.
+    /// Gives broker 1 records that its successor lacks, and calls `body` before it learns of that successor.
     private func withSuffix(
         fileSystem: any FileSystem = .local,
         _ body: (ReplicaCluster, TopicPartition) async throws -> Void
@@ -52,7 +51,7 @@ import Testing
             try await diverge(cluster, id)
             disk.hold { $0.operation == "truncate" && $0.path.contains("/t-0/") }
             cluster.listen(1)
-            try await cluster.eventually("the log is being cut") { disk.heldCount == 1 }
+            try await cluster.eventually("the truncation has started") { disk.heldCount == 1 }
             for partition in 0..<Int32(6) {
                 _ = try await cluster.produce(["on"], to: "u", partition: partition, at: 1)
             }
@@ -62,14 +61,14 @@ import Testing
         }
     }
 
-    @Test("D6: a batch that is bad where a log has to be cut is damage, and is fetched again")
+    @Test("D6: a corrupt batch that a truncation finds is reported and refetched")
     func damageBelowTheCut() async throws {
         try await withSuffix { cluster, id in
             try await diverge(cluster, id)
             let name = try #require(try cluster.segments("t", at: 1).keys.first)
             let path = "\(cluster.directory)/1/t-0/\(name)"
             let handle = try #require(FileHandle(forUpdatingAtPath: path))
-            // The format's version, in the first batch.
+            // Corrupt the magic byte of the first batch.
             try handle.seek(toOffset: 16)
             try handle.write(contentsOf: Data([9]))
             try handle.close()
@@ -81,7 +80,7 @@ import Testing
         }
     }
 
-    @Test("D6: a batch whose leader epoch was never there is damage, and is fetched again")
+    @Test("D6: a batch with a leader epoch that never existed is corrupt, and is refetched")
     func epochThatNeverWas() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -94,7 +93,7 @@ import Testing
             try handle.seek(toOffset: 13)
             try handle.write(contentsOf: Data([4]))
             try handle.close()
-            // Nothing else tells the batch's epoch.
+            // Only the batch header records its epoch.
             for name in [
                 ".clean-shutdown", "recovery-point-offset-checkpoint",
                 "t-0/leader-epoch-checkpoint",
@@ -109,7 +108,7 @@ import Testing
         }
     }
 
-    @Test("C10, L18: who gives up committed records for a leader without them says which")
+    @Test("C10, L18: a replica reports the committed records that an unclean election has lost")
     func anUncleanElectionIsPaidForInTheOpen() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -120,7 +119,7 @@ import Testing
             for number in 0..<2 {
                 _ = try await cluster.produce(["lost \(number)"], to: "t", at: 1)
             }
-            // What a follower has not heard is committed it does not miss.
+            // A follower reports only the records that it knew to be committed.
             try await cluster.eventually("2 knows that they are committed") {
                 try await cluster.status("t", at: 2).highWatermark == 3
             }
@@ -145,7 +144,7 @@ import Testing
     }
 
     @Test(
-        "P22: neither a disk that hangs nor replicas that are being added use up the reads of others"
+        "P22: neither a hung disk nor replicas that are being added use up the reads of others"
     )
     func readsForFollowersAreCountedApart() async throws {
         let path = NSTemporaryDirectory() + "disks-\(UniqueID.random())"
