@@ -96,7 +96,7 @@ package struct CorruptionRepair: ReplicaComponent {
                 "\(LogError.damaged(at: corrupt.offset))",
                 .damaged(corrupt, isKnown: false, question: nil))
         case .open, .closed:
-            return invariant(false, "\(name) was given a corrupt log while it was \(phase)")
+            return invariant(false, "\(name) was given a corrupt log while it was \(replica.phase)")
         }
         advance()
     }
