@@ -3,7 +3,7 @@ import Metadata
 import Quorum
 import Raft
 
-/// The broker's copy as a snapshot, and back.
+/// Writing and loading metadata snapshots.
 extension BrokerMetadata {
     func votersChanged(_ voters: [Voter]) {}
 
@@ -17,7 +17,7 @@ extension BrokerMetadata {
     }
 
     func load(_ id: SnapshotID) -> QuorumSnapshotLoader {
-        // Nothing else is handed out until the snapshot is installed, so that `image` stays as it is.
+        // The quorum delivers nothing else until the snapshot is installed, so `image` does not change.
         { [self, image] reader in
             var builder = MetadataImageBuilder()
             while let bytes = try reader.next() {
@@ -37,7 +37,7 @@ extension BrokerMetadata {
     ) {
         guard failure == nil, loaded.nextOffset > image.nextOffset else { return }
         let deleted = delta.deletedTopics
-        // What subscribers were told last is `current`, which may be behind `image`.
+        // The subscriber last saw `current`, which may be behind `image`.
         delta = current.nextOffset == since ? changes : MetadataDelta(from: current, to: loaded)
         delta.deletedTopics = deleted
         image = loaded

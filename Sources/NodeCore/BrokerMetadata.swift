@@ -5,32 +5,32 @@ import NIOCore
 import Quorum
 import Synchronization
 
-/// The broker's copy of the cluster's metadata, kept by replaying the committed metadata log.
+/// The broker's metadata cache, built by replaying the committed metadata log.
 ///
-/// Records arrive on the control loop; the image is an immutable value that any thread may read.
+/// Records arrive on the control loop; any thread may read the published image.
 package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
-    // Sendable: everything but `published` is touched on the control loop only.
+    // Sendable: everything but `published` is confined to the control loop.
 
-    /// What `MetadataImage` and the changes since the last publication look like to a subscriber.
+    /// Receives each published image with the changes since the previous one.
     package typealias Subscriber = (_ image: MetadataImage, _ delta: MetadataDelta) -> Void
 
     let logger: Logger
     private let published = Mutex(MetadataImage())
-    /// All that was applied; runs ahead of what is published in the middle of a burst.
+    /// All applied records; ahead of the published image while catching up.
     var image = MetadataImage()
-    /// What changed since the last publication.
+    /// The changes since the last publication.
     var delta = MetadataDelta()
-    /// When the last batch of `image` was appended, in milliseconds since 1970.
+    /// The append time of the last batch in `image`, in milliseconds since 1970.
     var lastTimestamp: Int64 = -1
     private var highWatermark: () -> Offset = { .max }
     private var subscriber: Subscriber?
     private var waiters: [(offset: Offset, resume: (Result<Void, any Error>) -> Void)] = []
-    /// Why this is no copy any more; nothing is applied or published after it.
+    /// The error that stopped the replay; nothing is applied or published after it.
     private(set) var failure: (any Error)?
 
-    /// Called when a record can't be understood: going on would mean a wrong image.
+    /// Called when a record cannot be applied, because continuing would produce a wrong image.
     package var onFailure: ((any Error) -> Void)?
-    /// Called when another leader of the quorum is known, or none.
+    /// Called when the quorum leader changes or becomes unknown.
     package var onLeaderChange: (() -> Void)?
 
     package init(logger: Logger) {
@@ -40,23 +40,22 @@ package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
     /// The newest published image.
     package var current: MetadataImage { published.withLock { $0 } }
 
-    /// End, exclusive, of what has been applied and handed on: what this broker acts on.
+    /// The exclusive end of the published metadata.
     package var appliedOffset: Offset { current.nextOffset }
 
-    /// Tells where the committed log ends, so that a burst of old records is published as one.
+    /// Sets the source of the high watermark, so that a backlog of records is published as one change.
     package func setHighWatermarkSource(_ source: @escaping () -> Offset) {
         highWatermark = source
     }
 
-    /// Hands the whole image to `subscriber` at once, and every change from then on.
+    /// Passes the current image to `subscriber` immediately, and then every change.
     package func subscribe(_ subscriber: @escaping Subscriber) {
         guard failure == nil else { return }
         self.subscriber = subscriber
         publish()
     }
 
-    /// Calls `body` on the control loop once everything below `offset` is applied and published, or
-    /// can't be.
+    /// Calls `body` on the control loop once all records below `offset` are published, or the replay has failed.
     package func whenApplied(
         below offset: Offset, _ body: @escaping (Result<Void, any Error>) -> Void
     ) {
@@ -71,7 +70,7 @@ package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
 
     func committed(_ batch: CommittedBatch) {
         guard failure == nil else { return }
-        // A batch is applied whole or not at all. What `delta` then has too much is handed to nobody.
+        // A batch is applied atomically. After a failure, the partial `delta` is never published.
         var next = image
         do {
             var offset = batch.baseOffset
@@ -89,10 +88,10 @@ package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
         publishIfCaughtUp()
     }
 
-    /// Ends the copy: what is published stays, nothing comes after it, and nobody waits in vain.
+    /// Stops the replay and fails all waiters; the published image stays readable.
     func fail(_ error: any Error, at offset: Offset) {
         logger.critical(
-            "can't apply the metadata log",
+            "failed to apply the metadata log",
             metadata: ["offset": "\(offset)", "error": "\(error)"])
         failure = error
         onFailure?(error)
@@ -101,7 +100,7 @@ package final class BrokerMetadata: QuorumListener, @unchecked Sendable {
         for waiter in failed { waiter.resume(.failure(error)) }
     }
 
-    /// Publishes at the end of a burst of records.
+    /// Publishes the image if it has reached the high watermark.
     func publishIfCaughtUp() {
         if image.nextOffset >= highWatermark() { publish() }
     }

@@ -2,9 +2,7 @@ import NIOCore
 import NIOPosix
 
 extension EventLoop {
-    /// Runs `body` at once when already on this loop, otherwise as its next task.
-    ///
-    /// Calls from one loop to another keep their order.
+    /// Runs `body` immediately if called on this loop, and otherwise submits it, preserving the caller's order.
     package func runNow(_ body: @escaping @Sendable () -> Void) {
         if inEventLoop {
             body()
@@ -13,11 +11,11 @@ extension EventLoop {
         }
     }
 
-    /// Runs the next step of a long task in a later turn of this loop, without starving the loop's sockets.
+    /// Runs the next step of a long task in a later tick of this loop, without starving the loop's sockets (S17).
     ///
     /// An event loop polls its sockets only when no task is ready, so tasks that submit themselves again with `execute`
-    /// block all I/O until they end. A short delay for each is not enough, because one task's delay elapses while another
-    /// runs. Therefore all such tasks of a loop share a time slice, and pause together when it is used up.
+    /// block all I/O until they end. A short delay for each is not enough, because one task's delay elapses while
+    /// another runs. Therefore all such tasks of a loop share a time slice, and pause together when it is used up.
     package func executeYielding(_ step: @escaping @Sendable () -> Void) {
         execute { TimeSlice.current.run(step, on: self) }
     }

@@ -9,11 +9,10 @@ import NIOCore
 import NodeCore
 import Replicas
 
-/// Checks periodically that this broker's data loops, its peers and their copies make progress.
+/// Periodically checks this broker's data event loops, its peers and the progress of reassignments.
 ///
-/// The results go to the controller with each heartbeat, and into `DescribeNode`. Neither waits for a data loop.
-///
-/// `@unchecked Sendable`: all state is touched on the control loop only.
+/// Heartbeats and `DescribeNode` carry the results without waiting for a data event loop. `@unchecked Sendable`: all
+/// state is confined to the control loop.
 final class BrokerChecks: @unchecked Sendable {
     private static let interval = Duration.milliseconds(500)
     private static let copyCheckInterval = Duration.seconds(5)
@@ -28,7 +27,7 @@ final class BrokerChecks: @unchecked Sendable {
     private var isStopped = false
     private var wasStalled = false
     private var copies = StalledCopies()
-    /// `nil` while the data loops are being asked.
+    /// `nil` while a check is in progress.
     private var nextCopyCheck: MonotonicTime? = .zero
 
     init(
@@ -61,7 +60,7 @@ final class BrokerChecks: @unchecked Sendable {
         prober.stop()
     }
 
-    /// What the next heartbeat reports; on the control loop.
+    /// The report for the next heartbeat; control loop only.
     var report: BrokerReport {
         var report = BrokerReport()
         report.probes = prober.results
@@ -83,8 +82,8 @@ final class BrokerChecks: @unchecked Sendable {
         if let stall = watchdog.finding { problems.append(stall) }
         for (broker, partitions) in copies.stalled(now: now) {
             problems.append(
-                "the reassignment of \(image.names(of: partitions)) is stuck: the copies on broker "
-                    + "\(broker) have come no closer for \(StalledCopies.timeout.components.seconds) s; "
+                "the reassignment of \(image.names(of: partitions)) is stuck: the new replicas on broker "
+                    + "\(broker) have made no progress for \(StalledCopies.timeout.components.seconds) s; "
                     + "check the throttle in `millrace partition reassign --status`, or --cancel")
         }
         return problems
@@ -95,7 +94,7 @@ final class BrokerChecks: @unchecked Sendable {
         watchdog.check(replicas.shards.map(\.eventLoop), interval: Self.interval)
         let stall = watchdog.problem
         if let stall, !wasStalled { logger.error("\(stall)") }
-        if stall == nil, wasStalled { logger.notice("all data event loops make progress again") }
+        if stall == nil, wasStalled { logger.notice("all data event loops are responsive again") }
         wasStalled = stall != nil
         prober.probe(image.activeBrokers, now: now)
         checkCopies(image, now: now)

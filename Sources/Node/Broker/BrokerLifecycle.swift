@@ -8,16 +8,12 @@ import NIOCore
 import NodeCore
 import Synchronization
 
-/// Keeps this broker's place in the cluster: registration, heartbeats, controlled shutdown.
+/// Drives `BrokerMembership`: sends the registration and heartbeats, and performs controlled shutdown.
 ///
-/// `BrokerMembership` decides. Everything that happens goes there as an event through `take`, and this class does what
-/// comes back: it calls the active controller, keeps the time, and tells those who wait.
-///
-/// All of it runs on the control loop, without tasks and without other threads: neither busy data loops, nor a blocked
-/// disk, nor whatever else the process does can make the broker look dead. A broker whose data loop has
-/// stalled asks to be fenced instead (C16).
+/// Runs entirely on the control loop, so that busy data loops or a blocked disk cannot make the broker look dead. A
+/// broker with a stalled data loop asks to be fenced instead (C16).
 final class BrokerLifecycle: @unchecked Sendable {
-    // Sendable: the constants are, locks guard what they hold, and all else is touched on `eventLoop` only.
+    // Sendable: mutable state is guarded by locks or confined to `eventLoop`.
 
     private struct Registration {
         var request: RegistrationRequest
@@ -38,23 +34,22 @@ final class BrokerLifecycle: @unchecked Sendable {
     private let controller: any ControllerPeer
     private let appliedOffset: () -> Offset
     private let logger: Logger
-    // A lock, because the data loops, and whoever stops this broker, look; held for a moment.
+    // Locked, because the data loops and `stop` read it.
     private let membership: Mutex<BrokerMembership>
     private let lastReadiness = Mutex<ReadinessReport?>(nil)
 
-    /// What the next heartbeat or the next try to register waits for.
+    /// Schedules the next heartbeat or registration attempt.
     private var timer: Scheduled<Void>?
     private var registration: Registration?
     private var waitingForUnfencing: [(Result<Void, Failure>) -> Void] = []
     private var shutdown: Shutdown?
 
-    /// Called once on the control loop when this broker has lost its place in the cluster; set before `register`.
+    /// Called once on the control loop when this broker's registration is lost; set before `register`.
     var onFailure: (@Sendable (any Error) -> Void)?
     /// Called on the control loop for each heartbeat; set before `register`.
     var makeReport: (() -> BrokerReport)?
 
-    /// - Parameter appliedOffset: the end, exclusive, of the metadata this broker acts on; called on
-    ///   `eventLoop`.
+    /// - Parameter appliedOffset: returns the exclusive end of the applied metadata; called on `eventLoop`.
     init(
         configuration: NodeConfiguration, eventLoop: any EventLoop, logger: Logger,
         controller: any ControllerPeer, appliedOffset: @escaping () -> Offset
@@ -62,7 +57,7 @@ final class BrokerLifecycle: @unchecked Sendable {
         nodeID = configuration.nodeID
         sessionTimeout = configuration.brokerSessionTimeout
         let interval = configuration.brokerHeartbeatInterval
-        // A heartbeat that gets stuck with a controller that stands still must not cost the session.
+        // A heartbeat to a hung controller must time out well before the session expires.
         heartbeatTimeout = min(sessionTimeout, max(interval * 2, sessionTimeout / 3))
         self.eventLoop = eventLoop
         self.logger = logger
@@ -76,12 +71,12 @@ final class BrokerLifecycle: @unchecked Sendable {
 
     // MARK: Any thread
 
-    /// The epoch of this registration; `none` before it.
+    /// The broker epoch; `none` before registration.
     var epoch: BrokerEpoch { membership.withLock { $0.epoch } }
 
     var isFenced: Bool { membership.withLock { $0.isFenced } }
 
-    /// Which brokers are ready, by the last heartbeat response; `nil` if the controller's release does not track that.
+    /// The ready brokers in the last heartbeat response; `nil` if the controller's release does not track readiness.
     var readiness: ReadinessReport? { lastReadiness.withLock { $0 } }
 
     var standing: BrokerStanding {
@@ -94,26 +89,26 @@ final class BrokerLifecycle: @unchecked Sendable {
         }
     }
 
-    /// It has failed or was stopped: it never speaks to a controller again.
+    /// Whether the broker has failed or stopped, after which it never contacts a controller again.
     var hasEnded: Bool { end != nil }
 
     private var end: Failure? { membership.withLock { $0.end } }
 
-    /// Falls silent, so that the controller fences this broker: it can't know what it should do.
+    /// Stops heartbeats after a fatal error, so that the controller fences this broker.
     func fail() {
         take(
             .end(
                 Failure(
                     status: .unavailable,
-                    "broker \(nodeID) failed before it could serve; its log says why")))
+                    "broker \(nodeID) failed during startup; see its log for the cause")))
     }
 
-    /// Ends registration and heartbeats, because the broker stops.
+    /// Stops registration attempts and heartbeats.
     func stop() {
         take(.end(Failure(status: .unavailable, "broker \(nodeID) was stopped")))
     }
 
-    /// The one way in for everything that happens; its effects follow on the control loop.
+    /// Steps the state machine and performs the effects on the control loop.
     private func take(_ event: BrokerMembership.Event) {
         let now = eventLoop.now
         let effects = membership.withLock { $0.handle(event, at: now) }
@@ -123,36 +118,36 @@ final class BrokerLifecycle: @unchecked Sendable {
 
     // MARK: The control loop
 
-    /// Registers, trying again until a controller accepts or says that it never will.
+    /// Registers with the active controller, retrying until it accepts or rejects permanently.
     ///
-    /// Fails when the cluster is another one or refuses this release, when another process that is known to
-    /// be alive holds this node id after two of its sessions, or when this broker has ended.
+    /// Fails on a cluster id mismatch, on an unsupported release, if another live process still holds this node id
+    /// after two session timeouts, or if this broker has ended.
     func register(
         _ request: RegistrationRequest,
         completion: @escaping (Result<RegistrationReply, Failure>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
         if let end { return completion(.failure(end)) }
-        invariant(registration == nil, "a broker registers once at a time")
+        invariant(registration == nil, "a registration is already in progress")
         registration = Registration(request: request, complete: completion)
         take(.register)
     }
 
-    /// Sends heartbeats from now on, until the broker is released or ends.
+    /// Sends heartbeats until controlled shutdown completes or the broker ends.
     func startHeartbeats() {
         eventLoop.preconditionInEventLoop()
         take(.startHeartbeats)
     }
 
-    /// Whether `image` is for this process to act on: it has not ended, and it still holds the
-    /// registration that the cluster knows.
+    /// Returns whether this process may act on `image`: it has not ended, and its registration is still the current
+    /// one.
     func isCurrent(in image: MetadataImage) -> Bool {
         eventLoop.preconditionInEventLoop()
         take(.applied(image.brokers[nodeID]?.epoch))
         return !hasEnded
     }
 
-    /// Calls `completion` once the controller lets this broker serve, or once it never will.
+    /// Calls `completion` once the broker is unfenced, or has ended.
     func whenUnfenced(_ completion: @escaping (Result<Void, Failure>) -> Void) {
         eventLoop.preconditionInEventLoop()
         if let end {
@@ -164,8 +159,7 @@ final class BrokerLifecycle: @unchecked Sendable {
         }
     }
 
-    /// Asks the controller to move this broker's leaderships away; `true` once it has, `false` when
-    /// it has not within `limit`, or can't be asked.
+    /// Asks the controller to move this broker's leaderships, and reports whether it did so within `limit`.
     func controlledShutdown(within limit: Duration, completion: @escaping (Bool) -> Void) {
         eventLoop.preconditionInEventLoop()
         switch membership.withLock({ $0.phase }) {
@@ -197,6 +191,7 @@ final class BrokerLifecycle: @unchecked Sendable {
             report?.wasReady = readiness.map { $0.readyBrokers[nodeID] == epoch } ?? true
             var request = HeartbeatRequest(
                 broker: nodeID, epoch: epoch, appliedOffset: appliedOffset(),
+                // C16: a broker with a stalled data loop is fenced, although its heartbeats still arrive.
                 wantsFence: report?.hasStalledLoop ?? false, wantsShutdown: wantsShutdown)
             request.report = report
             controller.heartbeat(request, timeout: heartbeatTimeout) { result in
@@ -211,7 +206,7 @@ final class BrokerLifecycle: @unchecked Sendable {
         case .registered(let reply): finishRegistration(.success(reply))
         case .refused(let error): finishRegistration(.failure(error))
         case .registrationWaits(let reason):
-            logger.info("registration waits", metadata: ["reason": "\(reason)"])
+            logger.info("registration failed; retrying", metadata: ["reason": "\(reason)"])
         case .fenced: logger.info("fenced by the controller")
         case .unfenced:
             logger.info("unfenced: serving")
@@ -219,9 +214,9 @@ final class BrokerLifecycle: @unchecked Sendable {
         case .released: finishShutdown(isReleased: true)
         case .lostContact(let error):
             logger.warning(
-                "no active controller hears this broker",
+                "heartbeats to the active controller are failing",
                 metadata: ["error": "\(error.message)"])
-        case .foundContact: logger.info("the active controller answers again")
+        case .foundContact: logger.info("heartbeats to the active controller succeed again")
         case .ended(let reason):
             timer?.cancel()
             timer = nil
@@ -252,7 +247,7 @@ final class BrokerLifecycle: @unchecked Sendable {
     }
 }
 
-/// For whoever is not on the control loop.
+/// Async wrappers for callers outside the control loop.
 extension BrokerLifecycle {
     func register(_ request: RegistrationRequest) async throws -> RegistrationReply {
         try await onLoop { promise in

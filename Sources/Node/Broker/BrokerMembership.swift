@@ -2,93 +2,86 @@ import Controller
 import Essentials
 import NIOCore
 
-/// A broker's membership in the cluster: what became of it so far, and what has to be done next.
+/// The state machine of a broker's registration and heartbeats, driven by `BrokerLifecycle`.
 ///
-/// `starting` → `registering` → `registered` → `member` → `released`, and from each of them to `ended`. A registration
-/// that is refused for good leads back to `starting`. Everything comes in as an event, so that a broker's life can be
-/// written down and repeated. `BrokerLifecycle` hands the events in and does what the effects say.
+/// `starting` → `registering` → `registered` → `member` → `released`, and from any of them to `ended`. A permanently
+/// rejected registration returns to `starting`.
 struct BrokerMembership: Sendable {
     enum Phase: Sendable {
-        /// This process does not ask for a place in the cluster.
         case starting
-        /// Asks for a broker epoch until a controller gives one, or says that it never will.
+        /// Retries until the controller assigns a broker epoch or rejects the registration permanently.
         case registering(Registering)
-        /// Has its epoch, and has sent no heartbeat yet.
+        /// Has a broker epoch, but has not sent a heartbeat yet.
         case registered(RegistrationReply)
         /// Sends heartbeats.
         case member(RegistrationReply, Heartbeats)
-        /// The controller has moved all leaderships away. Another heartbeat would begin a new session, which the
-        /// next process with this node id had to wait out.
+        /// Controlled shutdown has completed; another heartbeat would start a session that blocks the next process.
         case released(RegistrationReply)
-        /// This process can't know any more what it should do, or was stopped; for good.
+        /// The process has failed or was stopped; terminal.
         case ended(Failure, BrokerEpoch)
     }
 
     struct Registering: Sendable {
         var start: NIODeadline
-        /// Why the last try failed, so that each reason is logged once.
+        /// The last error message, so that each reason is logged once.
         var lastRefusal: String?
     }
 
-    /// The role that the controller gives to a broker that sends heartbeats.
+    /// The state of a broker that sends heartbeats.
     enum Role: Sendable {
-        /// Leads nothing, because it has not caught up with the metadata, or was silent for too long.
+        /// Leads nothing, because it has not caught up with the metadata or its session has expired.
         case fenced
         case serving
-        /// Wants to stop, and serves on until its leaderships are moved away.
-        ///
-        /// `isAnnounced`: a heartbeat has told the controller.
+        /// Serves until its leaderships have moved; `isAnnounced` once a heartbeat has requested the shutdown.
         case shuttingDown(isFenced: Bool, isAnnounced: Bool)
     }
 
     struct Heartbeats: Sendable {
         var role = Role.fenced
-        /// When the last one was sent.
         var lastSent: NIODeadline
         var isUnderWay = true
-        /// The one before was answered.
+        /// Whether the previous heartbeat succeeded.
         var isHeard = true
     }
 
     enum Event: Sendable {
-        /// This process is to join the cluster.
         case register
         case registrationAnswered(Result<RegistrationReply, Failure>)
         case startHeartbeats
         case heartbeatAnswered(Result<HeartbeatReply, Failure>)
-        /// The time has come that `Effect.wait` named.
+        /// The deadline of `Effect.wait` has passed.
         case waited
-        /// This broker is to stop as soon as others lead its partitions.
+        /// Starts controlled shutdown.
         case shutDown
-        /// The metadata know this broker's newest registration under this epoch; `nil` if they know none.
+        /// The epoch of this broker's newest registration in the metadata; `nil` if there is none.
         case applied(BrokerEpoch?)
-        /// This process stops, or can't go on.
+        /// The process is stopping or has failed.
         case end(Failure)
     }
 
     enum Effect: Sendable {
         case sendRegistration
         case sendHeartbeat(BrokerEpoch, wantsShutdown: Bool)
-        /// Hand in `waited` at this time, and not at an earlier one that was named before.
+        /// Schedules `timerFired`, replacing any earlier deadline.
         case wait(until: NIODeadline)
         case registered(RegistrationReply)
-        /// The registration is refused for good.
+        /// The registration was rejected permanently.
         case refused(Failure)
         case registrationWaits(reason: String)
         case fenced
         case unfenced
         case released
-        /// No active controller answers any more.
+        /// Heartbeats have started to fail.
         case lostContact(Failure)
         case foundContact
-        /// Nothing that is waited for will come.
+        /// Fails all pending operations.
         case ended(Failure)
-        /// This process has lost its place, and has to stop.
+        /// The registration was superseded or removed, so the process must stop.
         case lostPlace(Failure)
     }
 
     private static let registrationPause = TimeAmount.milliseconds(100)
-    /// How soon a broker speaks again that waits to be unfenced, or that was not heard.
+    /// The heartbeat interval while the broker is fenced, or after a failed heartbeat.
     private static let hurriedPause = TimeAmount.milliseconds(50)
     private static let shutdownPause = TimeAmount.milliseconds(20)
 
@@ -96,7 +89,7 @@ struct BrokerMembership: Sendable {
     private let sessionTimeout: TimeAmount
     private let heartbeatInterval: TimeAmount
     private(set) var phase = Phase.starting
-    /// When the last heartbeat that was answered was sent; before there is one, when this process started.
+    /// When the last successful heartbeat was sent; initially the start time of the process.
     private(set) var confirmedAt: NIODeadline
 
     init(
@@ -108,9 +101,9 @@ struct BrokerMembership: Sendable {
         confirmedAt = now
     }
 
-    // MARK: What is so now
+    // MARK: State
 
-    /// The epoch of this process's registration; `none` before it.
+    /// The broker epoch; `none` before registration.
     var epoch: BrokerEpoch {
         switch phase {
         case .starting, .registering: .none
@@ -119,7 +112,7 @@ struct BrokerMembership: Sendable {
         }
     }
 
-    /// The controller has not said that this broker may lead partitions, or has taken that back.
+    /// Whether the broker is currently not allowed to lead partitions.
     var isFenced: Bool {
         switch phase {
         case .starting, .registering, .registered, .released, .ended: true
@@ -127,14 +120,14 @@ struct BrokerMembership: Sendable {
         }
     }
 
-    /// Why this process neither registers nor sends heartbeats any more.
+    /// The reason why the membership has ended, if it has.
     var end: Failure? {
         if case .ended(let reason, _) = phase { reason } else { nil }
     }
 
     // MARK: Events
 
-    /// What an ended broker still hears comes too late, such as the answer to a heartbeat that was under way.
+    /// Returns the effects of `event`; ignores events after the end, such as a late heartbeat response.
     mutating func handle(_ event: Event, at now: NIODeadline) -> [Effect] {
         if case .ended = phase { return [] }
         switch event {
@@ -192,10 +185,10 @@ struct BrokerMembership: Sendable {
         }
     }
 
-    /// Whether asking again is in vain.
+    /// Returns whether a registration error is permanent.
     ///
-    /// This process's own predecessor is waited for as long as it takes: each new active controller gives it a
-    /// session again. Another process that is known to be alive is given two of its sessions.
+    /// This process's predecessor is awaited indefinitely, because each new active controller renews its session.
+    /// Another process that is known to be alive is awaited for two session timeouts.
     private func isFinal(_ error: Failure, after waited: TimeAmount) -> Bool {
         switch error.code {
         case .inconsistentClusterID, .unsupportedVersion, .invalidRequest: true
@@ -206,7 +199,7 @@ struct BrokerMembership: Sendable {
 
     // MARK: Heartbeats
 
-    /// Sends a heartbeat now, unless one is on its way.
+    /// Sends a heartbeat, unless one is in flight.
     private mutating func beat(at now: NIODeadline) -> [Effect] {
         guard case .member(let reply, var heartbeats) = phase, !heartbeats.isUnderWay else {
             return []
@@ -234,7 +227,7 @@ struct BrokerMembership: Sendable {
             confirmedAt = before.lastSent
             heartbeats.isHeard = true
             if !before.isHeard { effects.append(.foundContact) }
-            // A broker that may go leads nothing any more.
+            // A broker that may shut down leads nothing.
             let isFenced = reply.isFenced || reply.shouldShutDown
             heartbeats.role = before.role.told(isFenced: isFenced)
             if before.role.isFenced != isFenced { effects.append(isFenced ? .fenced : .unfenced) }
@@ -243,21 +236,21 @@ struct BrokerMembership: Sendable {
                 return effects + [.released]
             }
         case .failure(let error):
-            // The active controller knows every registration, so it will not say otherwise later.
+            // The active controller knows every registration, so these errors are permanent.
             if error.code == .staleBrokerEpoch { return lose(superseded) }
             if error.code == .brokerIDNotRegistered { return lose(unregistered) }
             if before.isHeard { effects.append(.lostContact(error)) }
             heartbeats.isHeard = false
         }
         phase = .member(registration, heartbeats)
-        // The controller has to hear at once that this broker wants to stop.
+        // A shutdown request is sent without waiting for the next interval.
         if case .shuttingDown(_, isAnnounced: false) = heartbeats.role {
             return effects + beat(at: now)
         }
         return effects + [.wait(until: max(now, heartbeats.lastSent + pause(heartbeats)))]
     }
 
-    /// From one heartbeat to the next.
+    /// Returns the interval until the next heartbeat.
     private func pause(_ heartbeats: Heartbeats) -> TimeAmount {
         let hurried = min(heartbeatInterval, Self.hurriedPause)
         return switch heartbeats.role {
@@ -267,7 +260,7 @@ struct BrokerMembership: Sendable {
         }
     }
 
-    // MARK: The end
+    // MARK: Lost registration
 
     private mutating func lose(_ reason: Failure) -> [Effect] {
         phase = .ended(reason, epoch)
@@ -277,15 +270,15 @@ struct BrokerMembership: Sendable {
     private var superseded: Failure {
         Failure(
             .staleBrokerEpoch,
-            "another process has registered as broker \(nodeID); this one stops."
-                + " Give every broker a node.id of its own")
+            "another process has registered as broker \(nodeID); this one is stopping."
+                + " Give every broker a unique node.id")
     }
 
     private var unregistered: Failure {
         Failure(
             .brokerIDNotRegistered,
-            "broker \(nodeID) was unregistered from the cluster; this process stops."
-                + " Start it again if it is to come back")
+            "broker \(nodeID) was unregistered from the cluster; this process is stopping."
+                + " Restart it to register again")
     }
 }
 
@@ -298,7 +291,7 @@ extension BrokerMembership.Role {
         }
     }
 
-    /// The role after the controller has said whether this broker may lead.
+    /// Returns the role after a heartbeat response.
     fileprivate func told(isFenced: Bool) -> Self {
         switch self {
         case .fenced, .serving: isFenced ? .fenced : .serving

@@ -10,19 +10,19 @@ import Storage
 import Synchronization
 package import Telemetry
 
-/// One broker process: an observer of the metadata log that hosts replicas and serves clients.
+/// A broker process: an observer of the metadata log that hosts replicas and serves clients.
 ///
-/// Connections and partitions live on the data event loops, one a core by default; metadata,
-/// heartbeats and everything else that must not wait for a disk live on one control loop.
+/// Connections and partitions run on the data event loops, by default one per core. Metadata, heartbeats and everything
+/// else that must not wait for a disk run on one control loop.
 package final class BrokerNode: Sendable {
     private struct Running {
         var parts: BrokerParts
         var listeners: NodeListeners?
     }
 
-    /// How long running calls may take to end when the broker stops.
+    /// How long in-flight requests may take to complete at shutdown.
     private static let grace = Duration.seconds(2)
-    /// How long the controller may take to move leaderships away when the broker stops.
+    /// The timeout of controlled shutdown.
     private static let shutdownLimit = Duration.seconds(10)
 
     private let configuration: NodeConfiguration
@@ -31,13 +31,13 @@ package final class BrokerNode: Sendable {
     private let dataLoops: MultiThreadedEventLoopGroup
     private let watchdog: DataLoopWatchdog
     private let controlLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    // Locks, because `start` and `stop` may overlap, and failures come from any thread.
+    // Locked, because `start` and `stop` may overlap, and failures come from any thread.
     private let failureHandler = Mutex<(@Sendable (any Error) -> Void)?>(nil)
     private let running = Mutex<Running?>(nil)
 
     /// - Parameters:
-    ///   - metrics: what is served at `/metrics` besides what the node measures itself.
-    ///   - thresholds: where the process's loggers look how much is logged; follow the cluster's configs.
+    ///   - metrics: additional metrics to serve at `/metrics`.
+    ///   - thresholds: the process's log levels, which follow the dynamic configuration.
     package init(
         configuration: NodeConfiguration, metrics: MetricsRegistry = MetricsRegistry(),
         thresholds: LogThresholds? = nil, logger: Logger
@@ -51,15 +51,15 @@ package final class BrokerNode: Sendable {
             numberOfThreads: max(1, configuration.networkThreads), metricsDelegate: watchdog)
     }
 
-    /// Called when a disk fails or the metadata makes no sense, so that this broker has to stop.
+    /// Called after a fatal disk or metadata error, when the broker must stop.
     package var onFailure: (@Sendable (any Error) -> Void)? {
         get { failureHandler.withLock { $0 } }
         set { failureHandler.withLock { $0 = newValue } }
     }
 
-    /// Starts and returns once the controller lets this broker serve.
+    /// Starts the broker and returns once it is unfenced.
     ///
-    /// - Throws: when a directory is not this broker's, its port is taken, or the cluster refuses it.
+    /// - Throws: if a directory belongs to another node, a port is in use, or the registration is rejected.
     package func start() async throws {
         let properties = try MetaProperties.check(
             configuration.metadataLogDirectory, nodeID: configuration.nodeID)
@@ -89,7 +89,7 @@ package final class BrokerNode: Sendable {
         try await parts.lifecycle.untilUnfenced()
     }
 
-    /// Hands leaderships over, ends running calls, and closes every log cleanly.
+    /// Performs controlled shutdown, drains in-flight requests and closes every log cleanly.
     package func stop() async {
         let stopping = running.withLock { running in
             defer { running = nil }
@@ -101,7 +101,7 @@ package final class BrokerNode: Sendable {
                 let moved = await lifecycle.controlledShutdown(
                     within: Self.shutdownLimit)
                 if !moved {
-                    logger.warning("stopping before every leadership was moved away")
+                    logger.warning("controlled shutdown did not complete; stopping anyway")
                 }
             }
             lifecycle.stop()

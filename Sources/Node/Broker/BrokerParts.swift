@@ -15,9 +15,9 @@ import RPCServer
 import Replicas
 import Storage
 
-/// What a broker is made of.
+/// Creates and connects the components of a broker.
 ///
-/// `@unchecked Sendable`: constant after `init`, which like `start` runs on the control loop.
+/// `@unchecked Sendable`: immutable after `init`, which like `start` runs on the control loop.
 final class BrokerParts: @unchecked Sendable {
     let lifecycle: BrokerLifecycle
     private let configuration: NodeConfiguration
@@ -38,7 +38,7 @@ final class BrokerParts: @unchecked Sendable {
     private let groups: GroupService
     private let transactions: TransactionService
     private let markers: MarkerRoute
-    /// Followers' streams from the partitions that this broker leads.
+    /// The fetch streams of followers.
     private let followerStreams = OpenStreams()
 
     init(
@@ -107,7 +107,7 @@ final class BrokerParts: @unchecked Sendable {
             configuration: configuration, eventLoop: control, logger: logger,
             controller: controller,
             appliedOffset: { [replicas] in
-                // Metadata count as applied only when the logs that they are about have been opened.
+                // Metadata counts as applied only once the logs that it requires are open.
                 replicas.isReady ? metadata.appliedOffset : Offset(0)
             })
         coordinators = BrokerCoordinators(
@@ -136,7 +136,7 @@ final class BrokerParts: @unchecked Sendable {
         markers = MarkerRoute(partitions: partitions, groups: coordinators.groups, peers: peers)
         coordinators.follow(replicas, markers: markers)
         let fail: @Sendable (any Error) -> Void = { [lifecycle] error in
-            // The broker falls silent at once, because the process may need a while to stop.
+            // Heartbeats stop immediately, because the process may take a while to exit.
             lifecycle.fail()
             onFailure(error)
         }
@@ -154,7 +154,7 @@ final class BrokerParts: @unchecked Sendable {
         }
     }
 
-    /// What this broker does for those who connect to it, whatever protocol they speak.
+    /// Creates the services, which are independent of the protocol.
     private func makeServices() -> Services {
         let local = configuration.nodeID
         let clusterID = properties.clusterID
@@ -178,7 +178,7 @@ final class BrokerParts: @unchecked Sendable {
                 coordinators: coordinators.queues, peers: peers, authorizer: security.authorizer))
     }
 
-    /// One door for each protocol that clients may speak; all of them lead to the same services.
+    /// Creates one handler per client protocol, all backed by the same services.
     func makeDoors() -> [any Door] {
         let services = makeServices()
         let node = NodeService(
@@ -240,16 +240,16 @@ final class BrokerParts: @unchecked Sendable {
     }
 
     func start() throws {
-        // A start that is cut short is to be followed by another one that is as careful.
+        // If this start is interrupted, the next one must also treat the metadata as possibly stale.
         quorum.keepNoteBack()
         replicas.onReady = { [weak quorum] in quorum?.noteQuorum() }
         try quorum.start()
         if !quorum.knowsItsQuorum { replicas.doubtMetadata() }
     }
 
-    /// Registers, heartbeats from then on, and, once the metadata holds the registration, brings the replicas to life.
+    /// Registers the broker, starts heartbeats, and starts the replicas once the registration is in the metadata.
     ///
-    /// - Parameter ports: where this broker listens, by the names of its listeners.
+    /// - Parameter ports: the bound ports by listener name.
     func register(ports: [String: Int]) async throws {
         var request = RegistrationRequest(
             configuration, clusterID: properties.clusterID, directories: registeredDirectories,
@@ -258,22 +258,22 @@ final class BrokerParts: @unchecked Sendable {
         let registration = try await lifecycle.register(request)
         let epoch = registration.epoch
         replicas.registered(epoch: epoch, hasLostDirectories: registration.hasLostDirectories)
-        // Heartbeats begin at once, because catching up and opening logs may take longer than a session.
+        // Heartbeats start first, because catching up and opening logs may take longer than a session.
         try await control.submit { [lifecycle] in lifecycle.startHeartbeats() }.get()
         let applied = control.makePromise(of: Void.self)
         control.execute { [metadata] in
             metadata.whenApplied(below: Offset(epoch.rawValue) + 1) { applied.completeWith($0) }
         }
         try await applied.futureResult.get()
-        // Logs that the image does not know are set aside, so it has to be caught up first.
+        // Logs that are not in the image are quarantined, so the image must be caught up first.
         try await control.submit {
             [metadata, replicas, coordinators, lifecycle, load, checks, measures, security] in
             metadata.subscribe { image, delta in
                 security.authorizer.follow(image.access)
                 if !delta.changedConfigs.isEmpty { measures.follow(image) }
-                // A later process with this node id leads here now, not this one.
+                // A newer process with this node id may have taken over.
                 guard lifecycle.isCurrent(in: image) else { return }
-                // First, so that whoever begins to coordinate knows the topics.
+                // First, so that a new coordinator knows the topics.
                 coordinators.apply(image: image, delta: delta)
                 replicas.apply(image: image, delta: delta)
             }
@@ -298,16 +298,15 @@ final class BrokerParts: @unchecked Sendable {
             missing: offline.count { ids[$0] == nil })
     }
 
-    /// Sends the members of groups to other brokers, where they go on with what they have, and followers to
-    /// other leaders.
+    /// Ends the streams of followers and group members, which reconnect to other brokers.
     func endStreams() {
         followerStreams.end(
             because: Failure(
-                .notLeaderOrFollower, "broker \(configuration.nodeID) stops and leads no longer"))
+                .notLeaderOrFollower, "broker \(configuration.nodeID) is shutting down"))
         groups.memberStreams.end(
             because: Failure(
                 .notCoordinator,
-                "broker \(configuration.nodeID) stops; join again through another one"))
+                "broker \(configuration.nodeID) is shutting down; rejoin through another broker"))
     }
 
     func stop() async {
@@ -320,26 +319,26 @@ final class BrokerParts: @unchecked Sendable {
     }
 }
 
-/// What a broker tells the controller of its log directories.
+/// The log directories in a broker's registration.
 struct RegisteredDirectories {
     var online: [DirectoryID] = []
-    /// Those of the others whose ids are known.
+    /// The offline directories whose ids are known.
     var offline: [DirectoryID] = []
-    /// How many more there are.
+    /// The number of offline directories whose ids are unknown.
     var missing = 0
 }
 
 extension RegistrationRequest {
-    /// What a broker says of itself when its process starts: with an incarnation id of its own.
+    /// Creates the registration of a starting process, with a new incarnation id.
     ///
-    /// - Parameter ports: where each listener listens, for an advertised port 0.
+    /// - Parameter ports: the bound ports by listener name, which replace an advertised port 0.
     init(
         _ configuration: NodeConfiguration, clusterID: String,
         directories: RegisteredDirectories, ports: [String: Int], previousEpoch: BrokerEpoch
     ) {
         let advertised = configuration.advertisedListener
         let port = ports[configuration.nodeListenerName] ?? 0
-        // It lists all directories: one that the controller misses counts as lost, with all its logs.
+        // All directories are listed, because the controller treats an omitted one and its logs as lost.
         self.init(
             clusterID: clusterID, broker: configuration.nodeID, incarnation: .random(),
             host: advertised.host, port: advertised.port == 0 ? port : advertised.port,

@@ -3,12 +3,12 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Notices data event loops that make no progress (C16).
+/// Detects stalled data event loops (C16).
 ///
-/// A loop has made progress when it has finished a tick, after which it polls its sockets. To run a task there proves
-/// less: a task that always schedules another one lets all other tasks run, and starves every connection.
+/// Progress is a completed tick, after which a loop polls its sockets. Running a task proves less: a task that keeps
+/// rescheduling itself lets other tasks run, but starves every connection.
 final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
-    /// For how long each loop that owes a tick has owed it.
+    /// How long each loop's requested tick is overdue.
     private let overdue = Mutex<[ObjectIdentifier: Duration]>([:])
     /// Whether `overdue` has entries, so that an ordinary tick takes no lock.
     private let isAnyOverdue = Atomic(false)
@@ -20,10 +20,10 @@ final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
         self.timeout = timeout
     }
 
-    /// How many loops have made no progress for the timeout.
+    /// The number of loops that have made no progress within the timeout.
     var stalledLoops: Int { overdue.withLock { $0.values.count { $0 >= timeout } } }
 
-    /// The finding for an operator; `nil` while all loops make progress.
+    /// The health finding for loops that have exceeded the timeout, if any.
     var problem: String? {
         let count = stalledLoops
         guard count > 0 else { return nil }
@@ -41,9 +41,9 @@ final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
             + "and partitions are not served; check this broker's disks and CPU, and restart it if this lasts"
     }
 
-    /// Asks each loop for a tick; called every `interval`.
+    /// Requests a tick from each loop; called every `interval`.
     ///
-    /// The calls are counted and not the clock, so that a pause of the whole process does not look like a stall.
+    /// Counts calls instead of reading the clock, so that a pause of the whole process does not look like a stall.
     func check(_ loops: [any EventLoop], interval: Duration) {
         for loop in loops {
             let isNew = overdue.withLock { overdue in
@@ -52,7 +52,7 @@ final class DataLoopWatchdog: NIOEventLoopMetricsDelegate {
                 isAnyOverdue.store(true, ordering: .relaxed)
                 return waited == nil
             }
-            // An idle loop has to be woken.
+            // Wakes an idle loop.
             if isNew { loop.execute {} }
         }
     }

@@ -4,22 +4,21 @@ import NIOCore
 import Replicas
 import Storage
 
-/// Tells the active controller every few seconds what this broker's partitions cost, and how full its disks are.
+/// Periodically reports this broker's partition load and disk usage to the active controller.
 ///
-/// Only what has changed noticeably is told, and everything to a controller that has not heard it. What gets lost does
-/// no harm, since all is told anew after a failure.
+/// Only significant changes are sent. A new controller gets a full report, as does any controller after a failure.
 final class LoadReporter: @unchecked Sendable {
-    // Sendable: the constants are, and all else is touched on the control loop only.
+    // Sendable: mutable state is confined to the control loop.
 
-    /// Asks the active controller, on the control loop; the answer is whether it wants to be told everything.
+    /// Sends a report on the control loop; the result is whether the controller requests a full report.
     typealias Send =
         @Sendable (
             LoadReport, _ completion: @escaping @Sendable (Result<Bool, Failure>) -> Void
         ) -> Void
 
-    /// The most in one request, so that neither loop is held up by it.
+    /// The limit per request, so that a report blocks neither node's event loop.
     private static let maxPartitions = 10_000
-    /// So often also replicas without traffic are looked at: retention makes them smaller.
+    /// Idle replicas are also checked at this interval, because retention shrinks them.
     private static let looksBetweenWalks = 60
 
     private let replicas: ReplicaManager
@@ -27,18 +26,17 @@ final class LoadReporter: @unchecked Sendable {
     private let interval: Duration
     private let send: Send
     private var timer: RepeatedTask?
-    /// How much room there was in each log directory when that was last seen, by path.
+    /// The last measured space of each log directory, by path.
     private(set) var rooms: [String: DiskRoom] = [:]
-    /// When each will be full, as far as can be told.
+    /// The forecast of when each log directory will be full, by path.
     private(set) var forecasts: [String: FillForecast] = [:]
-    /// The directories whose disks have yet to answer.
+    /// The directories with a space check in progress.
     private var asked: Set<String> = []
     private var isReporting = false
     private var looks = 0
-    /// The controller is to be told everything.
     private var isNew = true
 
-    /// - Parameter directoryIDs: those of the log directories, by path.
+    /// - Parameter directoryIDs: the ids of the log directories, by path.
     init(
         replicas: ReplicaManager, directoryIDs: [String: DirectoryID] = [:],
         interval: Duration = .seconds(5), send: @escaping Send
@@ -79,11 +77,11 @@ final class LoadReporter: @unchecked Sendable {
             }
         }
         EventLoopFuture.whenAllSucceed(shares, on: control).whenComplete { [self] result in
-            // The loops end when the broker does.
+            // Fails only when the broker is stopping.
             guard case .success(let loads) = result, timer != nil else { return }
             var partitions = Array(loads.joined())
             if partitions.count > Self.maxPartitions {
-                // What matters most is told first.
+                // The largest partitions are reported first.
                 partitions.sort { $0.load.size > $1.load.size }
             }
             report(partitions[...], isComplete: isComplete)
@@ -110,7 +108,7 @@ final class LoadReporter: @unchecked Sendable {
         }
     }
 
-    /// Looks how much room there is; a disk that hangs holds up nothing else.
+    /// Checks the free space on each disk's own threads, so that a hung disk blocks nothing else.
     private func askDisks() {
         for disk in replicas.disks.disks {
             let directory = disk.directory

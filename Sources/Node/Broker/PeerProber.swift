@@ -7,9 +7,9 @@ import NIOCore
 import NodeCore
 import RPC
 
-/// Probes every other active broker at its advertised address, for the controller to decide who is ready (C16).
+/// Probes every other active broker at its advertised address, so that the controller can decide readiness (C16).
 ///
-/// `@unchecked Sendable`: all state is touched on the control loop only.
+/// `@unchecked Sendable`: all state is confined to the control loop.
 final class PeerProber: @unchecked Sendable {
     private enum Outcome {
         case reached
@@ -18,14 +18,14 @@ final class PeerProber: @unchecked Sendable {
 
     private struct Peer {
         let broker: BrokerRegistration
-        /// A connection of its own, on which no probe waits behind records.
+        /// A dedicated connection, so that probes never queue behind records.
         var client: RPCClient?
         var outcome: Outcome?
         /// `nil` while a probe is in flight.
         var nextProbe: MonotonicTime? = .zero
     }
 
-    /// A broker that was reached is probed this often; any other with every call of `probe`.
+    /// The probe interval for a reachable broker; others are probed on every call of `probe`.
     private static let interval = Duration.seconds(2)
 
     private let configuration: NodeConfiguration
@@ -56,7 +56,7 @@ final class PeerProber: @unchecked Sendable {
         }
     }
 
-    /// The brokers that have been unreachable for a session, by the end of which a dead one is fenced.
+    /// Returns findings for the brokers that have been unreachable for a session timeout, by when a dead one is fenced.
     func problems(now: MonotonicTime) -> [String] {
         peers.sorted { $0.key < $1.key }.compactMap { id, peer -> String? in
             guard case .failed(let since, let reason) = peer.outcome,

@@ -1,24 +1,23 @@
 import Essentials
 
-/// What a broker knows of its place in the cluster, for those who read from it.
+/// The status of a broker's session with the controller, which shows clients how stale its responses may be.
 package struct BrokerStanding: Sendable, Equatable {
-    /// The controller has said that this broker leads nothing, or this process has lost its place.
+    /// Whether the broker is fenced or has lost its registration.
     package var isFenced = false
-    /// How long no active controller has confirmed this broker; zero as long as that is less than a
-    /// session, in which nobody else can have been elected for its silence.
+    /// The time since the last successful heartbeat; zero within the session timeout, when no leader can have been
+    /// replaced.
     package var unconfirmedTime = Duration.zero
-    /// No controller has been heard of for so long that somebody else may be elected soon.
+    /// Whether heartbeats have failed for half a session, so that other leaders may be elected soon.
     package var isInDoubt = false
 
     package init() {}
 
-    /// - Parameter silence: the time since the last heartbeat that was answered was sent.
+    /// - Parameter silence: the time since the last successful heartbeat was sent.
     package init(isFenced: Bool, silence: Duration, sessionTimeout: Duration) {
         self.isFenced = isFenced
         unconfirmedTime = silence >= sessionTimeout ? silence : .zero
         isInDoubt = silence >= sessionTimeout / 2
     }
 
-    /// As it is told in answers.
     package var unconfirmedMilliseconds: Int64 { unconfirmedTime.milliseconds }
 }

@@ -2,18 +2,18 @@ package import Essentials
 package import Storage
 import Synchronization
 
-/// What a broker's cleaner does, and has done since the broker started.
+/// The log cleaner's current work, and its totals since the broker started.
 package struct CleanerStatus: Sendable {
-    /// One compaction that went well.
+    /// A successful compaction.
     package struct Run: Sendable {
         package var partition: TopicPartition
         package var summary: CompactionSummary
         package var took: Duration
     }
 
-    /// How far the compactions are that are under way, from 0 to 1.
+    /// The progress of each running compaction, from 0 to 1.
     package var running: [TopicPartition: Double] = [:]
-    /// What there was to do in each log when it was last looked.
+    /// The backlog of each log at the last check.
     package var needs: [TopicPartition: CompactionNeed] = [:]
     package private(set) var last: Run?
     package private(set) var runs = 0
@@ -31,7 +31,7 @@ package struct CleanerStatus: Sendable {
     }
 }
 
-/// The logs that are to be compacted in one round, for the threads that share them.
+/// The logs to compact in one round, shared by the cleaner threads.
 final class CleanerQueue: Sendable {
     let workers: Int
     private let state: Mutex<(waiting: [CompactionCandidate], workers: Int)>
@@ -44,7 +44,7 @@ final class CleanerQueue: Sendable {
 
     func next() -> CompactionCandidate? { state.withLock { $0.waiting.popLast() } }
 
-    /// Returns whether it was the last.
+    /// Returns whether the calling worker was the last one.
     func workerEnded() -> Bool {
         state.withLock { state in
             state.workers -= 1

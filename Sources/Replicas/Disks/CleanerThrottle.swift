@@ -2,8 +2,7 @@ import Essentials
 import Glibc
 import Synchronization
 
-/// Keeps what compaction, scrubbing or the move of a replica reads and writes below a rate, over all its
-/// threads.
+/// Limits the I/O rate of compaction, scrubbing or a replica move, across threads.
 final class CleanerThrottle: Sendable {
     private let bytesPerSecond: Int64?
     private let bucket = Mutex(TokenBucket())
@@ -15,12 +14,12 @@ final class CleanerThrottle: Sendable {
 
     var isStopping: Bool { stopping.load(ordering: .acquiring) }
 
-    /// Ends all waits, now and later.
+    /// Ends all current and future waits.
     func stop() {
         stopping.store(true, ordering: .releasing)
     }
 
-    /// When `bytes` may be read or written that are asked for at `now`.
+    /// Reserves `bytes` and returns the time at which the I/O may start.
     private func reserve(_ bytes: Int, now: MonotonicTime) -> MonotonicTime {
         guard let bytesPerSecond else { return now }
         let time = Duration.nanoseconds(
@@ -33,7 +32,7 @@ final class CleanerThrottle: Sendable {
         wait(until: reserve(bytes, now: SystemClock.now))
     }
 
-    /// Waits, after `bytes` were read or written, as long as that takes at the rate, or until `stop`.
+    /// Accounts for `bytes` of completed I/O and waits until the rate is met, or until `stop`.
     func wait(after bytes: Int) {
         _ = reserve(bytes, now: SystemClock.now)
         wait(until: bucket.withLock { $0.fullAt })
@@ -45,7 +44,7 @@ final class CleanerThrottle: Sendable {
     }
 
     private func wait(until start: MonotonicTime) {
-        // In small pieces, so that `stop` takes effect soon.
+        // Sleeps in short intervals, so that `stop` takes effect quickly.
         while !isStopping {
             let left = start - SystemClock.now
             guard left > .zero else { return }

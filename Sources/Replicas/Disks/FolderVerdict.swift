@@ -1,25 +1,23 @@
 import Metadata
 
-/// What is done with the log in a folder that no replica uses.
+/// What to do with the log in a folder that no replica uses.
 ///
-/// Records are only destroyed by what is known, never by what is missing: a log goes if it says itself that it
-/// is of a topic that was deleted, or if there is nothing in it.
+/// Deletion needs positive evidence: the log's own metadata file names a deleted topic, or the log is empty.
 enum FolderVerdict: Equatable {
     case keep
     case delete
     case setAside
 
     /// - Parameters:
-    ///   - fate: `nil` when nobody can tell whose log it is.
-    ///   - isCertain: whether the log itself says whose it is; what was noted of the folder may be of an earlier
-    ///     log in it.
-    ///   - isEmpty: whether the log has no records at all; only looked at where that decides.
+    ///   - disposition: `nil` if the log's topic id is unknown.
+    ///   - isCertain: whether the id is from the log's own file; the checkpoint may describe an earlier log.
+    ///   - isEmpty: whether the log has no records; evaluated only if needed.
     init(fate: LogFate?, isCertain: Bool, isEmpty: @autoclosure () -> Bool) {
         switch fate {
         case .assigned?: self = .keep
         case .deleted?: self = isCertain || isEmpty() ? .delete : .setAside
         case .unknown?: self = .setAside
-        // A power failure left the folder before it could hold anything.
+        // A power loss may have interrupted the creation of the folder.
         case nil: self = isEmpty() ? .delete : .setAside
         }
     }

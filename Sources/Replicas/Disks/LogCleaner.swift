@@ -5,31 +5,28 @@ import NIOCore
 import Storage
 import Synchronization
 
-/// Compacts the logs of a broker: from time to time those that need it, beginning with the dirtiest.
+/// Periodically compacts a broker's logs, dirtiest first.
 ///
-/// Owned by the control loop; the work is done on threads of its own, and what changes a log on the event
-/// loop that owns it. `status` may be read anywhere.
+/// Owned by the control loop. Compaction runs on the cleaner's threads, and changes to a log on the log's event loop.
 package final class LogCleaner: @unchecked Sendable {
-    // Sendable: `timer` and `isStopped` are touched on `controlLoop` only; the rest is constant, or
-    // guards itself.
+    // Sendable: `timer` and `isStopped` are confined to `controlLoop`; the rest is immutable or locked.
 
     package struct Options: Sendable {
         package let isEnabled: Bool
-        /// The logs that are compacted at a time.
         let threads: Int
-        /// How often the cleaner looks for logs to compact.
+        /// The interval between checks for logs to compact.
         var backoff: Duration
-        /// The memory for keys, over all threads.
+        /// The size of the offset maps, across all threads.
         let dedupeBufferBytes: Int
-        /// The most that is read and written; `nil` for no limit.
+        /// The limit on reads plus writes; `nil` for none.
         let maxBytesPerSecond: Int64?
-        /// How long it is remembered what a producer has sent.
+        /// How long the state of an idle producer is retained.
         let producerRetention: Duration
     }
 
     let options: Options
     private let shards: [ReplicaShard]
-    /// The time of day in milliseconds since 1970, as records carry it.
+    /// Returns milliseconds since 1970.
     private let wallClock: @Sendable () -> Int64
     private let controlLoop: any EventLoop
     private let logger: Logger
@@ -41,12 +38,12 @@ package final class LogCleaner: @unchecked Sendable {
 
     private struct State: Sendable {
         var status = CleanerStatus()
-        /// A round is under way.
+        /// Whether a round is in progress.
         var isBusy = false
-        /// The logs whose last compaction failed: the finding, when it is retried, and how often it has failed.
+        /// The logs whose last compaction failed, with the health finding, the retry time and the failure count.
         var failures: [TopicPartition: (finding: String, retryAt: MonotonicTime, count: Int)] =
             [:]
-        /// When the round began, or last read or wrote anything.
+        /// The time of the round's start or its last I/O.
         var progressedAt = MonotonicTime.zero
     }
 
@@ -70,13 +67,13 @@ package final class LogCleaner: @unchecked Sendable {
     /// Starts low, because a disk that was full for a moment should not stop compaction for minutes.
     private static let retryBackoff = Backoff(initial: .seconds(10), limit: .seconds(300))
 
-    /// What keeps logs from being compacted, each in a sentence with the next step.
+    /// Returns the health findings for failed or stalled compactions.
     func problems(now: MonotonicTime) -> [String] {
         state.withLock { state in
             let idle = now - state.progressedAt
             let stall =
                 "the log cleaner has made no progress for \(idle.components.seconds) s; check the disks in "
-                + "`millrace cluster`, and restart this broker if they are sound"
+                + "`millrace cluster`, and restart this broker if they are healthy"
             return state.failures.values.map(\.finding).sorted()
                 + (state.isBusy && idle >= Self.maxStall ? [stall] : [])
         }
@@ -108,7 +105,6 @@ package final class LogCleaner: @unchecked Sendable {
 
     // MARK: Rounds
 
-    /// Looks for logs to compact, and compacts them.
     private func beginRound() {
         let isFirst = state.withLock { state in
             defer { state.isBusy = true }
@@ -144,7 +140,7 @@ package final class LogCleaner: @unchecked Sendable {
         state.withLock { $0.isBusy = false }
     }
 
-    /// What of `candidates` is to be done, the most urgent first.
+    /// Returns the candidates that are due for compaction, most urgent first.
     private func due(
         _ candidates: [CompactionCandidate], wallClock: Int64
     ) -> [CompactionCandidate] {
@@ -195,7 +191,7 @@ package final class LogCleaner: @unchecked Sendable {
         }
     }
 
-    /// Returns `nil` when there was nothing to do, or the log has changed too much meanwhile.
+    /// Compacts a log; returns `nil` if there was nothing to do, or a concurrent change invalidated the result.
     private func compact(
         _ candidate: CompactionCandidate
     ) throws(LogError) -> CompactionSummary? {
@@ -217,7 +213,7 @@ package final class LogCleaner: @unchecked Sendable {
         guard try compaction.prepare() else { return nil }
         while let segment = try compaction.next() {
             let retired = onLoop(of: replica) { replica.install(segment) } ?? nil
-            // Also if it was of no use, which is undone then.
+            // Also needed if the segment was not installed, to roll back the swap.
             try segment.concludeSwap()
             guard let retired else { return nil }
             onLoop(of: replica) { replica.retention.delete(retired) }
@@ -228,9 +224,7 @@ package final class LogCleaner: @unchecked Sendable {
         return compaction.summary
     }
 
-    /// What only the log's owner may do; the cleaner's thread waits for it.
-    ///
-    /// - Returns: `nil` when the event loop is gone.
+    /// Runs `body` on the replica's event loop and waits for it; returns `nil` if the loop has shut down.
     @discardableResult
     private func onLoop<Value: Sendable>(
         of replica: Replica, _ body: @escaping @Sendable () -> Value
@@ -249,14 +243,14 @@ package final class LogCleaner: @unchecked Sendable {
             let count = (state.failures[replica.id]?.count ?? 0) + 1
             state.status.failedRuns += 1
             let finding =
-                "\(replica.name) cannot be compacted, and grows: \(error); this is retried at least every five "
-                + "minutes, and `millrace log verify` checks the files of a stopped broker"
+                "\(replica.name) cannot be compacted and keeps growing: \(error); compaction is retried at least every "
+                + "five minutes, and `millrace log verify` checks the files of a stopped broker"
             state.failures[replica.id] = (
                 finding, SystemClock.now + Self.retryBackoff.pause(after: count), count
             )
         }
         logger.error(
-            "can't compact a log; retrying",
+            "log compaction failed; retrying",
             metadata: ["partition": "\(replica.name)", "error": "\(error)"])
     }
 

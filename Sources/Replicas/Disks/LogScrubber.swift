@@ -2,20 +2,18 @@ import Essentials
 import NIOCore
 import Storage
 
-/// Reads the closed segments of all logs of the broker, one after the other and then again, since nobody may have
-/// read them for long.
+/// Continuously verifies the closed segments of all logs, to find bit rot while other replicas still have the data.
 ///
-/// So a record that a disk has spoilt is found while other replicas still have it. Damage is treated like any
-/// other; see `Replica.storageFailed`. The work is done slowly, on a thread of its own.
+/// Runs throttled on its own thread. `Replica.storageFailed` handles any corruption that is found.
 final class LogScrubber: Sendable {
     struct Options: Sendable {
-        /// The most that is read ; 0 for nothing at all.
+        /// The read rate limit; 0 disables scrubbing.
         var maxBytesPerSecond: Int64
-        /// How long it rests before each time that it goes through all logs.
+        /// The delay before each pass over all logs.
         var pause = Duration.seconds(60)
     }
 
-    /// The segment that was read last.
+    /// The last verified segment.
     private struct Place: Comparable {
         var folder: String
         var segment: Offset
@@ -48,10 +46,10 @@ final class LogScrubber: Sendable {
     /// Aborts the scrubbing; shut down the pool to wait for it.
     func stop() { throttle.stop() }
 
-    // MARK: On its thread
+    // MARK: Scrubber thread
 
     private func run() {
-        // An earlier process may have been stopped before it had read all logs.
+        // Resumes the pass of the previous process.
         var last = notedPlace()
         while !throttle.isStopping {
             throttle.sleep(options.pause)
@@ -60,7 +58,7 @@ final class LogScrubber: Sendable {
                 last = nil
                 note(nil)
             } catch {
-                // The broker stops.
+                // The broker is stopping.
                 return
             }
         }
@@ -94,7 +92,7 @@ final class LogScrubber: Sendable {
         }.sorted { $0.name < $1.name }
     }
 
-    /// - Returns: `nil` when the event loop is gone.
+    /// Runs `body` on the replica's event loop and waits for it; returns `nil` if the loop has shut down.
     @discardableResult
     private func onLoop<Value: Sendable>(
         of replica: Replica, _ body: @escaping @Sendable () -> Value
@@ -102,7 +100,7 @@ final class LogScrubber: Sendable {
         try? replica.eventLoop.submit(body).wait()
     }
 
-    // MARK: Where it was
+    // MARK: Checkpoint
 
     private func notedPlace() -> Place? {
         guard let directory = disks.disks.first?.directory,
@@ -114,7 +112,7 @@ final class LogScrubber: Sendable {
         return Place(folder: String(words[0]), segment: Offset(offset))
     }
 
-    /// Nothing depends on this note: without it the next process begins with the first log.
+    /// Saves the position on a best-effort basis; without it the next process starts at the first log.
     private func note(_ place: Place?) {
         guard let disk = disks.disks.first, !disk.hasFailed, !disk.isFull else { return }
         let text = place.map { "\($0.folder) \($0.segment)" } ?? ""
@@ -124,7 +122,7 @@ final class LogScrubber: Sendable {
 }
 
 extension Replica {
-    /// Something is wrong in a segment that was read through, if the log still has it.
+    /// Handles an error that the scrubber found, unless the segment has been removed meanwhile.
     fileprivate func scrubFound(_ error: LogError, at offset: Offset, in segment: SealedSegment) {
         guard let log, log.has(segment) else { return }
         storageFailed(error, readingAt: offset)

@@ -3,18 +3,18 @@ import Glibc
 package import Storage
 import Synchronization
 
-/// One log directory, what flushes the logs in it, and what reads from them and may wait.
+/// A log directory with its flusher and I/O threads.
 ///
 /// A failure is final for this object; `ReplicaDisks.reopen` replaces it.
 package final class ReplicaDisk: Sendable {
     package let directory: LogDirectory
     let flusher: LogFlusher
-    /// What every write to `directory` goes through.
+    /// The file system through which all writes to `directory` go.
     let fence: FencedFileSystem
-    /// The bytes of the directory's `meta.properties`, which tell it from whatever else may be mounted there later.
+    /// The contents of `meta.properties`, which distinguish the directory from another mount at the same path.
     let properties: [UInt8]?
     let openedAt = SystemClock.now
-    /// How many attempts to reopen the directory have led up to this one; 0 at the start.
+    /// The number of reopen attempts that led to this object; 0 at startup.
     let reopeningAttempts: Int
     let reads: DiskReads
     /// Runs the I/O other than reads and syncs, so that a hung disk does not block other disks.
@@ -22,11 +22,11 @@ package final class ReplicaDisk: Sendable {
     let removals = ReplicaRemovals()
     private let reserve: SpaceReserve
     private let full = Atomic<Bool>(false)
-    /// Called with the reason when the disk becomes full, and with `nil` when it has room again.
+    /// Called with the reason when the disk becomes full, and with `nil` when it has free space again.
     private let roomObserver = Mutex<(@Sendable (ReplicaDisk, String?) -> Void)?>(nil)
 
-    /// Small writes to many partitions, such as groups' offsets, wait for the disk's latency and not for its throughput:
-    /// 17 logs take 11 ms in turn by two threads, and 2 ms by eight.
+    /// Small writes to many partitions, such as offset commits, are bound by disk latency: syncing 17 logs takes 11 ms
+    /// with two threads, and 2 ms with eight.
     private static let flushThreads = 8
 
     /// - Parameter failed: the disk that this one replaces, and whose threads it takes over.
@@ -49,7 +49,7 @@ package final class ReplicaDisk: Sendable {
 
     package var hasFailed: Bool { directory.health.failure != nil }
 
-    /// What an operator is told while the directory is failed.
+    /// The health finding while the directory is failed.
     package var failureFinding: String? {
         guard let failure = directory.health.failure else { return nil }
         let next =
@@ -59,26 +59,26 @@ package final class ReplicaDisk: Sendable {
         return "log directory \(directory.path) failed: \(failure) with `dmesg`; \(next)"
     }
 
-    /// Whether there is no room for records: from the first write that fails so, or when next to nothing is
-    /// left, until there is enough again.
+    /// Whether the disk is full: from the first `ENOSPC`, or when space is nearly exhausted, until enough is free
+    /// again.
     package var isFull: Bool { full.load(ordering: .acquiring) }
 
-    /// Throws while no records are written here.
+    /// Throws `ENOSPC` while the disk is full (S8).
     func checkHasRoom() throws(LogError) {
         if isFull { throw .io(FileError("write to", directory.path, code: ENOSPC)) }
     }
 
     func onRoomChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
         roomObserver.withLock { $0 = body }
-        if isFull { body(self, "it was full at the start") }
+        if isFull { body(self, "it was full at startup") }
     }
 
-    /// Looks whether there is room; waits for the disk.
+    /// Updates `isFull`; blocks on the disk.
     func checkRoom() {
         let wasFull = isFull
-        // An error here means nothing yet: the next read or write finds out what is wrong with the disk.
+        // Errors are ignored, because the next read or write detects a faulty disk.
         guard !hasFailed, let hasRoom = try? reserve.hasRoom(wasFull: wasFull) else { return }
-        if !hasRoom { becameFull("next to nothing is left") }
+        if !hasRoom { becameFull("almost no free space is left") }
         if hasRoom, wasFull, full.exchange(false, ordering: .acquiringAndReleasing) {
             roomObserver.withLock { $0 }?(self, nil)
         }
@@ -89,12 +89,12 @@ package final class ReplicaDisk: Sendable {
         roomObserver.withLock { $0 }?(self, reason)
     }
 
-    /// Finds out what an error means, and carries out what concerns the whole directory.
+    /// Classifies an error, and marks the directory as failed or full if necessary.
     func judge(_ error: LogError, during work: StorageVerdict.Work) -> StorageVerdict {
         let verdict = StorageVerdict(error, during: work, directoryHasFailed: hasFailed)
         switch verdict {
         case .directoryOffline:
-            // The first reason stays.
+            // S6: a failed sync takes the directory offline, so it is never retried. The first reason is kept.
             directory.health.fail("\(error)")
         case .noRoom:
             becameFull("\(error)")

@@ -3,32 +3,32 @@ import Logging
 import Storage
 import Synchronization
 
-/// Reopening a log directory that has failed, without a restart of the broker (S16).
+/// Reopening a failed log directory without a broker restart (S16).
 ///
-/// The argument for safety is that this is a crash and a restart of one directory:
+/// This is safe because it is equivalent to a crash and restart of one directory:
 ///
-/// 1. The failed `ReplicaDisk` is never used again. Its writes are fenced, and those in progress have ended, so
-///    no compaction, truncation or move of the old logs can change a file afterwards.
-/// 2. Nothing that was in memory is believed: checkpoints are read from the files, and every log is recovered as
-///    after an unclean shutdown. Only what was known to be durable carries over; see `AbandonedLog`.
-/// 3. A log in the directory that the broker has stopped using meanwhile is removed before the directory takes new
-///    logs, so that it is never taken for the current one.
+/// 1. The failed `ReplicaDisk` is never used again. Its writes are fenced, and those in progress have ended, so no
+///    compaction, truncation or move of the old logs can change a file afterwards.
+/// 2. No in-memory state is trusted: checkpoints are read from the files, and every log is recovered as after an
+///    unclean shutdown. Only what was known to be durable carries over; see `AbandonedLog`.
+/// 3. Logs that the broker has stopped using are removed before the directory accepts new ones, so that they are never
+///    mistaken for current logs.
 extension ReplicaDisks {
-    /// Replaces a failed disk by a new one for the same directory; blocks.
+    /// Replaces a failed disk with a new one for the same directory; blocks.
     ///
-    /// - Throws: when the directory does not work yet; the failed disk stays, and the caller may try again.
+    /// - Throws: if the directory still does not work; the failed disk stays, and the caller may retry.
     func reopen(_ failed: ReplicaDisk, attempts: Int) throws(LogError) {
         let path = failed.directory.path
         guard let index = position(of: failed), disks[index] === failed else { return }
-        guard failed.fence.fence() else { throw .offline("a write to \(path) has not ended yet") }
-        // After the fence, because a move that was in progress may have asked for it.
+        guard failed.fence.fence() else { throw .offline("a write to \(path) is still running") }
+        // Checked after the fence, because a move that was in progress may have set it.
         if failed.directory.health.needsRestart { try failed.directory.health.check() }
         failed.flusher.stop()
         try failed.directory.close(clean: false)
         // An empty mount point, or another disk, would look like a directory that has lost its logs.
         guard failed.directory.hasFolder("."),
             try Self.properties(in: path, fileSystem) == failed.properties
-        else { throw .offline("\(path) is not the directory that the broker has started with") }
+        else { throw .offline("\(path) is not the directory that the broker started with") }
         let fence = FencedFileSystem(fileSystem)
         let directory = try Self.open(path, fence, logger).directory
         let disk = ReplicaDisk(
@@ -53,11 +53,11 @@ extension ReplicaDisks {
         removeFiles(of: (try? directory.deletedFolders()) ?? [], on: disk)
     }
 
-    /// Removes the logs that are not placed on the disk any more, and puts it into use.
+    /// Removes the logs that are no longer placed on the disk, and puts the disk into service.
     private func install(_ disk: ReplicaDisk, at index: Int) throws(LogError) {
         while true {
             let folders = try disk.directory.partitionFolders()
-            // One step under the lock, because `leaveBehind` may give up more logs until the disk is in use.
+            // Atomic under the lock, because `deferRemoval` may add logs until the disk is in service.
             let unused = placement.withLock { placement -> [PartitionFolder] in
                 let unused = folders.filter {
                     placement.disk[$0] != index && !placement.undecided.contains($0)
@@ -78,7 +78,7 @@ extension ReplicaDisks {
         }
     }
 
-    /// Whether a log is known to be deleted, or to be what a move has left of the one that is in use.
+    /// Returns whether a log is known to be deleted, or is the leftover of a completed move.
     private func isObsolete(
         _ folder: PartitionFolder, in directory: LogDirectory
     ) throws(LogError) -> Bool {

@@ -5,24 +5,22 @@ import Metadata
 package import Storage
 import Synchronization
 
-/// A log whose replica is not this broker's any more.
+/// The log of a replica that is no longer assigned to this broker.
 struct RemovedLog: Sendable {
     var log: Log
     var folder: PartitionFolder
     var topicID: TopicID
 }
 
-/// What becomes of logs that no replica uses: deleted if their topic is known to be, or their replica to have been
-/// taken from this broker, else set aside.
+/// The removal of unused logs; every path that removes a log from its folder goes through here.
 ///
-/// Every way on which a log leaves its folder leads through here.
+/// A log is deleted if its topic is known to be deleted or its replica reassigned. Otherwise it is quarantined as a
+/// stray.
 extension ReplicaDisks {
-    /// Takes note of what is known of topics from now on.
     func know(_ fates: LogFates) {
         self.fates.withLock { $0 = fates }
     }
 
-    /// - Parameter lastEpoch: the newest leader epoch that the log knows of.
     private func fate(
         _ topic: TopicID, _ partition: Int32, lastEpoch: () -> LeaderEpoch
     ) -> LogFate {
@@ -32,8 +30,7 @@ extension ReplicaDisks {
             ?? .unknown
     }
 
-    /// The newest leader epoch that the log in a folder knows of; a later one than any there is if that can't be
-    /// read.
+    /// Returns the latest leader epoch of the log in a folder, or the maximum epoch if it is unreadable.
     private func lastEpoch(of folder: String, in directory: LogDirectory) -> LeaderEpoch {
         let extent = directory.extent(of: folder)
         return extent.lastEpoch == .none && extent.size > 0
@@ -51,11 +48,11 @@ extension ReplicaDisks {
             isCertain: identity?.isFromFile ?? false, isEmpty: directory.isEmpty(folder))
     }
 
-    // MARK: Replicas that are removed
+    // MARK: Removed replicas
 
-    /// Removes the open logs of replicas that this broker has no more, from the names of their folders.
+    /// Deletes or quarantines the open logs of removed replicas, which frees their folder names.
     ///
-    /// - Returns: what is left of those that are deleted, for `removeFiles`.
+    /// - Returns: the renamed folders of the deleted logs, for `removeFiles`.
     func remove(_ logs: [RemovedLog], on disk: ReplicaDisk) -> [String] {
         var deleted: [RemovedLog] = []
         var kept: [PartitionFolder] = []
@@ -69,13 +66,13 @@ extension ReplicaDisks {
             do throws(LogError) {
                 try disk.directory.closeLog(removed.log)
             } catch {
-                // It is looked through when somebody opens it again.
+                // The log is recovered when it is next opened.
                 logger.warning(
-                    "a log was not closed in order",
+                    "failed to close a log cleanly",
                     metadata: ["partition": "\(removed.folder)", "error": "\(error)"])
             }
         }
-        attempt("set logs aside", disk.directory.path) { () throws(LogError) in
+        attempt("quarantine logs", disk.directory.path) { () throws(LogError) in
             try setAside(kept, on: disk)
         }
         var leftovers: [String] = []
@@ -120,9 +117,9 @@ extension ReplicaDisks {
         _ = try makeWay(folder, on: disk)
     }
 
-    /// Empties the name of a folder whose log is not the one that is wanted there.
+    /// Frees a folder name by deleting or quarantining the log that occupies it.
     ///
-    /// - Returns: whether records were set aside that somebody may rely on.
+    /// - Returns: whether a log with records was quarantined.
     func makeWay(_ folder: PartitionFolder, on disk: ReplicaDisk) throws(LogError) -> Bool {
         let directory = disk.directory
         guard directory.hasFolder(folder.name) else {
@@ -133,7 +130,7 @@ extension ReplicaDisks {
         switch try verdict(on: folder.name, partition: folder.partition, in: directory) {
         case .delete:
             logger.info(
-                "deleting a log that nobody needs any more", metadata: ["folder": "\(folder.name)"])
+                "deleting an obsolete log", metadata: ["folder": "\(folder.name)"])
             let leftover = try directory.deleteLog(inFolder: folder.name)
             forget(folder)
             try directory.removeDeleted(leftover)
@@ -144,12 +141,11 @@ extension ReplicaDisks {
         }
     }
 
-    // MARK: At the start
+    // MARK: Startup
 
-    /// Makes way for the logs that are assigned here: of all others, those whose topics were deleted go,
-    /// and the rest is set aside.
+    /// Removes the logs that are not assigned here: deletes those of deleted topics, and quarantines the rest.
     ///
-    /// Before any log is opened, lest a topic of the same name is given the folder meanwhile.
+    /// Must run before any log is opened, or a topic with the same name could take the folder.
     /// - Parameter isLedElsewhere: whether the partition's records can be fetched from another broker.
     func removeUnassigned(isLedElsewhere: (TopicPartition) -> Bool = { _ in true }) {
         let copies = placement.withLock { placement in
@@ -159,7 +155,7 @@ extension ReplicaDisks {
         for (folder, indices) in copies { choose(of: indices, folder, isLedElsewhere) }
         let fates = fates.withLock { $0 }
         for (index, disk) in disks.enumerated() where !disk.hasFailed {
-            attempt("look for logs that were set aside", disk.directory.path) {
+            attempt("list stray logs", disk.directory.path) {
                 () throws(LogError) in
                 let found = try disk.directory.strays()
                 strays.withLock { $0[index] = found }
@@ -179,19 +175,20 @@ extension ReplicaDisks {
                         break
                     case .delete:
                         logger.info(
-                            "deleting a log that nobody needs any more",
+                            "deleting an obsolete log",
                             metadata: ["folder": "\(folder.name)"])
                         _ = try disk.directory.deleteLog(inFolder: folder.name)
                         forget(folder)
                     case .setAside:
-                        // Where a replica is to be, its opening finds out that its records are missing.
+                        // An assigned replica handles the folder when it opens, and so detects that its records are
+                        // missing.
                         if fates?.isAssigned(folder.topic, folder.partition) != true {
                             unknown.append(folder)
                         }
                     }
                 }
             }
-            attempt("set logs aside", disk.directory.path) { () throws(LogError) in
+            attempt("quarantine logs", disk.directory.path) { () throws(LogError) in
                 try setAside(unknown, on: disk)
             }
         }
@@ -204,13 +201,13 @@ extension ReplicaDisks {
         do throws(LogError) {
             try body()
         } catch {
-            logger.error("can't \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
+            logger.error("failed to \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
         }
     }
 
-    // MARK: Several copies
+    // MARK: Duplicate logs
 
-    /// Lets one of several logs of a partition count, and removes the others: see `LogCopyVerdict`.
+    /// Keeps one of a partition's duplicate logs and removes the others; see `LogCopyDecision`.
     private func choose(
         of indices: [Int], _ folder: PartitionFolder, _ isLedElsewhere: (TopicPartition) -> Bool
     ) {
@@ -223,7 +220,7 @@ extension ReplicaDisks {
         let verdicts = LogCopyVerdict.verdicts(on: found.map(\.finding))
         guard !verdicts.contains(.leave) else {
             logger.error(
-                "a log is in several directories, and which copy counts can't be read: none is used",
+                "a log exists in several directories, and the current copy cannot be determined; none is used",
                 metadata: ["folder": "\(folder)"])
             return placement.withLock { _ = $0.undecided.insert(folder) }
         }
@@ -235,7 +232,7 @@ extension ReplicaDisks {
         }
     }
 
-    /// What there is in a folder; `nil` for one that a power failure left before it could hold anything.
+    /// Inspects the log in a folder; returns `nil` for an empty folder that a power loss left behind.
     func look(
         at folder: PartitionFolder, in directory: LogDirectory,
         _ isLedElsewhere: (TopicPartition) -> Bool
@@ -254,18 +251,18 @@ extension ReplicaDisks {
                     hadRecords: directory.checkpoint(of: folder.name).highWatermark > 0))
         } catch {
             logger.error(
-                "can't tell whose log this is",
+                "failed to read the topic id of a log",
                 metadata: ["path": "\(directory.path)/\(folder.name)", "error": "\(error)"])
             return .unreadable
         }
     }
 
-    /// Removes a copy of a log that does not count.
+    /// Deletes or quarantines a duplicate log.
     private func remove(_ folder: PartitionFolder, on disk: ReplicaDisk, isDeleted: Bool) {
         do throws(LogError) {
             if isDeleted {
                 logger.info(
-                    "deleting what a move, or a deleted topic, has left of a log",
+                    "deleting a log left over from a move or a deleted topic",
                     metadata: ["path": "\(disk.directory.path)/\(folder.name)"])
                 _ = try disk.directory.deleteLog(inFolder: folder.name)
             } else {
@@ -273,16 +270,16 @@ extension ReplicaDisks {
             }
         } catch {
             logger.error(
-                "can't remove another copy of a log",
+                "failed to remove a duplicate log",
                 metadata: ["path": "\(disk.directory.path)/\(folder.name)", "error": "\(error)"])
-            // Without a mark of a clean stop nobody trusts what is there, should it turn up alone.
-            disk.directory.health.fail("another copy of \(folder) can't be removed: \(error)")
+            // Failing the directory prevents a clean-shutdown marker, so this copy is not trusted if it is found alone.
+            disk.directory.health.fail("failed to remove a duplicate of \(folder): \(error)")
         }
     }
 
-    // MARK: Logs that were set aside
+    // MARK: Stray logs
 
-    /// Sets logs aside, and says how they can be brought back.
+    /// Quarantines logs as strays, and logs how to restore them.
     func setAside(_ folders: [PartitionFolder], on disk: ReplicaDisk) throws(LogError) {
         guard !folders.isEmpty, let index = position(of: disk) else { return }
         let new = try disk.directory.setAside(folders)
@@ -291,8 +288,8 @@ extension ReplicaDisks {
         let shown = new.prefix(10).map(\.name).joined(separator: ", ")
         logger.critical(
             """
-            logs were set aside, because nothing shows that their topics were deleted, or because they \
-            can't be read; `millrace topic restore` lists them and brings them back
+            logs were quarantined as strays, because they are unreadable or their topics are not known \
+            to be deleted; `millrace topic restore` lists and restores them
             """,
             metadata: [
                 "count": "\(new.count)", "directory": "\(disk.directory.path)",
@@ -300,10 +297,9 @@ extension ReplicaDisks {
             ])
     }
 
-    /// Gives a partition that has no log here the one that was set aside, if there is one: of several the
-    /// one that goes furthest.
+    /// Restores the most complete stray log of a partition that has no log here.
     ///
-    /// - Returns: the disk it is on.
+    /// - Returns: the log's disk, or `nil` if there is no such stray.
     func bringBack(_ folder: PartitionFolder, topicID: TopicID) throws(LogError) -> ReplicaDisk? {
         let all = strays.withLock { $0 }
         var best: (index: Int, stray: StrayLog, extent: LogExtent)?
@@ -321,7 +317,7 @@ extension ReplicaDisks {
         strays.withLock { $0[index].removeAll { $0 == stray } }
         moved(folder, to: disk)
         logger.notice(
-            "a log that was set aside is in use again",
+            "restored a stray log",
             metadata: [
                 "path": "\(disk.directory.path)/\(folder.name)", "was": "\(stray.name)",
                 "logEndOffset": "\(extent.logEndOffset)",
@@ -329,7 +325,7 @@ extension ReplicaDisks {
         return disk
     }
 
-    /// A log that was set aside belongs to this topic.
+    /// Records the topic that a stray log belongs to.
     func noteOwner(of stray: StrayLog, _ topicID: TopicID, on disk: ReplicaDisk) {
         guard let index = position(of: disk) else { return }
         strays.withLock { strays in
@@ -339,9 +335,9 @@ extension ReplicaDisks {
         }
     }
 
-    /// Deletes those logs that were set aside and whose topics are known to be deleted by now.
+    /// Deletes the stray logs whose topics are now known to be deleted.
     ///
-    /// That a replica was taken away says nothing of them: they may have records that no other log has.
+    /// A reassignment is not sufficient, because a stray may hold records that no other log has.
     func removeDeletedStrays() {
         removeStrays { directory, stray throws(LogError) in
             guard let topicID = stray.topicID,
@@ -354,9 +350,7 @@ extension ReplicaDisks {
         }
     }
 
-    /// Deletes logs for good that were set aside, because an operator wants that.
-    ///
-    /// - Returns: the names of those that were there.
+    /// Permanently deletes stray logs at an operator's request, and returns the names of those that existed.
     package func deleteStrays(named names: Set<String>) -> [String] {
         var deleted: [String] = []
         removeStrays { _, stray in
@@ -367,14 +361,14 @@ extension ReplicaDisks {
         return deleted
     }
 
-    /// How many logs are set aside in directories that can be used.
+    /// The number of stray logs in online directories.
     package var strayCount: Int {
         strays.withLock { all in
             zip(disks, all).reduce(0) { $0 + ($1.0.hasFailed ? 0 : $1.1.count) }
         }
     }
 
-    /// The logs that were set aside on one disk, and how much there is of each; reads them.
+    /// Returns the stray logs on one disk with their extents; may read from the disk.
     package func describeStrays(
         on disk: ReplicaDisk, where isWanted: (StrayLog) -> Bool
     ) -> [(stray: StrayLog, extent: LogExtent)] {
@@ -382,7 +376,7 @@ extension ReplicaDisks {
             return []
         }
         return strays.withLock { $0[index] }.filter(isWanted).map { stray in
-            // They don't change.
+            // Stray logs never change, so their extents are cached.
             let known = strayExtents.withLock { $0[stray.name] }
             let extent = known ?? disk.directory.extent(of: stray.name)
             strayExtents.withLock { $0[stray.name] = extent }
@@ -390,17 +384,16 @@ extension ReplicaDisks {
         }
     }
 
-    /// Deletes logs that were set aside.
     private func removeStrays(
         _ isRemoved: (LogDirectory, StrayLog) throws(LogError) -> Bool
     ) {
         for (index, disk) in disks.enumerated() where !disk.hasFailed {
             for stray in strays.withLock({ $0[index] }) {
-                attempt("delete a log that was set aside", "\(disk.directory.path)/\(stray.name)") {
+                attempt("delete a stray log", "\(disk.directory.path)/\(stray.name)") {
                     () throws(LogError) in
                     guard try isRemoved(disk.directory, stray) else { return }
                     logger.info(
-                        "deleting a log that was set aside",
+                        "deleting a stray log",
                         metadata: ["path": "\(disk.directory.path)/\(stray.name)"])
                     let leftover = try disk.directory.deleteLog(inFolder: stray.name)
                     strays.withLock { $0[index].removeAll { $0 == stray } }
@@ -412,7 +405,7 @@ extension ReplicaDisks {
 }
 
 extension LogExtent {
-    /// Whether `other` is the log to go on with: of a later epoch, or longer in the same.
+    /// Returns whether `other` has a later epoch, or is longer in the same epoch.
     fileprivate func isExceeded(by other: LogExtent) -> Bool {
         (lastEpoch, logEndOffset) < (other.lastEpoch, other.logEndOffset)
     }

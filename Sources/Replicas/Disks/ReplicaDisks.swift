@@ -7,47 +7,46 @@ import Synchronization
 
 /// The log directories of a broker.
 ///
-/// Any thread; what touches the disk blocks and belongs on a storage thread.
+/// Thread-safe; methods that access the disk block, and belong on a storage thread.
 package final class ReplicaDisks: Sendable {
-    /// Those that could be opened; some may have failed since, and some been replaced by `reopen`.
+    /// The directories that opened at startup; some may have failed or been reopened since.
     package var disks: [ReplicaDisk] { current.withLock { $0 } }
-    /// Taken last, after any other lock.
+    /// Lock order: acquired after any other lock.
     let current: Mutex<[ReplicaDisk]>
-    /// Those that could not.
+    /// The directories that failed to open.
     package let unusable: [LogDirectorySurvey.Unusable]
     private let required: String?
     let fileSystem: any FileSystem
     let observers = Mutex(Observers())
-    /// By disk, the copies that unfinished moves of earlier processes have left.
+    /// The future folders that interrupted moves have left, by disk.
     private let leftoverCopies: [[String]]
     let logger: Logger
-    // Locks, because logs are opened on several threads; held for look-ups only.
     let placement: Mutex<Placement>
-    /// What is known of topics, by which it is decided what becomes of their logs; `nil` at first.
+    /// The metadata that decides whether unused logs are deleted; `nil` before the first image.
     let fates = Mutex<LogFates?>(nil)
-    /// Logs that were set aside, by disk.
+    /// The quarantined logs, by disk.
     let strays: Mutex<[[StrayLog]]>
-    /// The extents of logs that were set aside, by name, as far as they have been read.
+    /// The cached extents of stray logs, by name.
     let strayExtents = Mutex<[String: LogExtent]>([:])
 
-    /// Kept for the directories that are reopened.
+    /// Retained so that reopened directories get the same observers.
     struct Observers {
         var onFailure: (@Sendable (ReplicaDisk, LogError) -> Void)?
         var onRoomChange: (@Sendable (ReplicaDisk, String?) -> Void)?
     }
 
     struct Placement {
-        /// Which disk a partition's folder is on.
+        /// The index of the disk that holds each folder.
         var disk: [PartitionFolder: Int] = [:]
-        /// How many folders are on each.
+        /// The number of folders on each disk.
         var counts: [Int]
-        /// All the disks on which a partition has a folder, where it has more than one.
+        /// The disks of each folder that exists on more than one.
         var copies: [PartitionFolder: [Int]] = [:]
-        /// The folders of which it can't be told on which disk the right one is.
+        /// The duplicate folders whose current copy cannot be determined.
         var undecided: Set<PartitionFolder> = []
-        /// Partitions whose logs are in directories that are failed now, and the disks that they are on.
+        /// The partitions whose removed logs are still in a failed directory, with the disk's index.
         var leftBehind: [TopicPartition: Int] = [:]
-        /// The paths of those that are to get no new logs; `*` stands for all.
+        /// The paths of the directories that get no new logs; `*` means all.
         var cordoned: Set<String> = []
 
         mutating func forget(_ folder: PartitionFolder) {
@@ -56,13 +55,12 @@ package final class ReplicaDisks: Sendable {
         }
     }
 
-    /// Opens and locks every directory, but for those whose disks are broken.
+    /// Opens and locks the directories, skipping those with a faulty disk.
     ///
     /// - Parameters:
-    ///   - unusable: directories that are known to be out of use.
-    ///   - required: the directory that this broker can't do without.
-    /// - Throws: when a directory is in use by another process, when the required one can't be used, and
-    ///   when none can.
+    ///   - unusable: the directories that are already known to be offline.
+    ///   - required: the directory without which the broker cannot run.
+    /// - Throws: if another process has locked a directory, or the required directory or all of them are unusable.
     init(
         paths: [String], unusable: [LogDirectorySurvey.Unusable] = [], required: String? = nil,
         fileSystem: any FileSystem = .local, logger: Logger
@@ -75,7 +73,7 @@ package final class ReplicaDisks: Sendable {
         for path in paths {
             do throws(LogError) {
                 let fence = FencedFileSystem(fileSystem)
-                // Twice, because a directory that is left out now stays out until the next start.
+                // Tried twice, because a directory that is skipped now stays offline until the next start.
                 let (directory, folders, properties) =
                     if let opened = try? Self.open(path, fence, logger) {
                         opened
@@ -91,7 +89,7 @@ package final class ReplicaDisks: Sendable {
                     }
                 }
                 let disk = ReplicaDisk(directory: directory, fence: fence, properties: properties)
-                // Before anything is written there.
+                // Before the first write to the directory.
                 disk.checkRoom()
                 disks.append(disk)
             } catch {
@@ -105,7 +103,7 @@ package final class ReplicaDisks: Sendable {
         invariant(!disks.isEmpty, "a broker needs a log directory")
         for directory in unusable {
             logger.critical(
-                "a log directory can't be used; its replicas are offline",
+                "a log directory is unusable; its replicas are offline",
                 metadata: ["path": "\(directory.path)", "reason": "\(directory.reason)"])
         }
         placement.counts = disks.indices.map { index in
@@ -121,7 +119,6 @@ package final class ReplicaDisks: Sendable {
         strays = Mutex(disks.map { _ in [] })
     }
 
-    /// The bytes of a directory's `meta.properties`.
     static func properties(in path: String, _ fileSystem: any FileSystem) throws(LogError)
         -> [UInt8]?
     {
@@ -143,16 +140,16 @@ package final class ReplicaDisks: Sendable {
         do throws(LogError) {
             try directory.forgetDeleted()
         } catch {
-            // This process knows that they are deleted, and removing their files may make room.
+            // Not fatal: this process knows that the logs are deleted, and removing their files may free space.
             guard case .io(let cause) = error, cause.isOutOfSpace else { throw error }
             logger.warning(
-                "can't note that logs are deleted",
+                "failed to remove deleted logs from the checkpoint",
                 metadata: ["directory": "\(path)", "error": "\(error)"])
         }
         return (directory, folders, properties)
     }
 
-    /// Calls `body` once for each log directory that fails, on the thread that finds it out.
+    /// Calls `body` once for each log directory that fails, on the thread that detects the failure.
     package func onFailure(_ body: @escaping @Sendable (ReplicaDisk, LogError) -> Void) {
         observers.withLock { $0.onFailure = body }
         for disk in disks {
@@ -160,13 +157,13 @@ package final class ReplicaDisks: Sendable {
         }
     }
 
-    /// Calls `body` whenever a disk becomes full, with the reason, or has room again; any thread.
+    /// Calls `body` on any thread when a disk becomes full, with the reason, or has free space again.
     func onRoomChange(_ body: @escaping @Sendable (ReplicaDisk, String?) -> Void) {
         observers.withLock { $0.onRoomChange = body }
         for disk in disks { disk.onRoomChange(body) }
     }
 
-    /// Whether the broker can go on without the directories that have failed.
+    /// Whether the broker can continue without the failed directories.
     package var canGoOn: Bool {
         let directories = disks.map { disk in
             DiskFailure.Directory(
@@ -175,11 +172,10 @@ package final class ReplicaDisks: Sendable {
         return DiskFailure(directories) == .brokerGoesOn
     }
 
-    /// What the last process proved when it stopped in order; `none` if it did not.
+    /// The broker epoch of the previous process if it shut down cleanly, and otherwise `none` (S5).
     ///
-    /// Every directory that is open has to bear the mark of a clean stop. One that had been out of use
-    /// since an earlier stop bears an older one, and is as it was then: its replicas were offline, and
-    /// were reported so, in between.
+    /// Every open directory must have a clean-shutdown marker. One that has been offline since an earlier shutdown has
+    /// an older marker and is unchanged; its replicas were reported as offline meanwhile.
     package var previousBrokerEpoch: BrokerEpoch {
         var last = BrokerEpoch.none
         for disk in disks {
@@ -191,42 +187,40 @@ package final class ReplicaDisks: Sendable {
         return last
     }
 
-    /// Whether a directory bears the mark of an earlier stop than the last: it may have been restored from a backup.
+    /// Whether a directory's marker predates the last shutdown, as after a restore from a backup.
     package var isDirectoryBehind: Bool {
         let last = previousBrokerEpoch
         return last != .none && disks.contains { $0.directory.lastBrokerEpoch != last }
     }
 
-    /// Opens the log of a partition, or makes it; one of another topic's id has to make way.
+    /// Opens or creates the log of a partition, first removing a log with another topic id from its folder.
     ///
-    /// - Parameter mayCreate: whether the log may be new; if not it is somewhere, and if not here then
-    ///   in a directory that can't be used.
-    /// - Throws: also when there should be records and they are not there: in a new log in their place the
-    ///   loss would go unnoticed.
+    /// - Parameter mayCreate: `false` if the log must exist, possibly in an offline directory.
+    /// - Throws: also if expected records are missing, because a new log would hide the loss.
     func openLog(
         _ folder: PartitionFolder, topicID: TopicID, brokerEpoch: BrokerEpoch = .none,
         config: LogConfig, mayCreate: Bool = true, recovery: RecoveryOptions = RecoveryOptions()
     ) throws(LogError) -> (log: Log, disk: ReplicaDisk, report: RecoveryReport?) {
         guard !placement.withLock({ $0.undecided.contains(folder) }) else {
             throw .offline(
-                "it is in several log directories, and which copy counts can't be read; remove all"
+                "it exists in several log directories, and the current copy cannot be determined; remove all"
                     + " but one")
         }
-        // Once the directory is back there would be two logs of one registration, and the older might count.
+        // Otherwise two logs of one broker epoch would exist after the reopening, and the older one might win.
         let id = TopicPartition(topic: topicID, partition: folder.partition)
         guard placement.withLock({ $0.leftBehind[id] == nil }) else {
             throw .offline(
-                "its earlier log is in a log directory that failed, and is not reopened yet"
+                "its previous log is in a failed log directory that has not been reopened yet"
             )
         }
-        /// Where records were that may have been this partition's, and are set aside.
+        /// The disk that held records, now missing or quarantined, that may have been this partition's.
         var lostOn: ReplicaDisk?
         if let disk = existing(folder) {
             try disk.directory.health.check()
             if let identity = try disk.directory.identity(of: folder.name),
                 identity.topicID == topicID
             {
-                // The directory's notes on a log stay when somebody removes its folder.
+                // The directory's checkpoint still lists a log whose folder was removed externally.
                 guard !disk.directory.hasFolder(folder.name), disk.directory.hasFolder(".") else {
                     return try open(folder, identity, on: disk, config, recovery)
                 }
@@ -239,19 +233,18 @@ package final class ReplicaDisks: Sendable {
         if let disk = try bringBack(folder, topicID: topicID),
             let identity = try disk.directory.identity(of: folder.name)
         {
-            // What is known of an abandoned log says nothing about this one.
+            // The state of an abandoned log does not apply to the restored one.
             let recovery = RecoveryOptions(failsIfUnreadable: recovery.failsIfUnreadable)
             return try open(folder, identity, on: disk, config, recovery)
         }
         guard mayCreate else {
-            throw .offline("it is in none of the log directories that can be used")
+            throw .offline("it is in none of the online log directories")
         }
         let noted = disks.first { disk in
             !disk.hasFailed && disk.directory.checkpoint(of: folder.name).highWatermark > 0
         }
         if let disk = noted ?? lostOn {
-            // Another replica may have them. In an empty log, not said to be damaged, the loss would go
-            // unnoticed.
+            // S4: the new log is marked corrupt, so that the records are refetched and not silently lost.
             let (log, report) = try disk.directory.createMissingLog(
                 folder, topicID: topicID, brokerEpoch: brokerEpoch, config: config)
             moved(folder, to: disk)
@@ -263,7 +256,7 @@ package final class ReplicaDisks: Sendable {
                 folder, topicID: topicID, brokerEpoch: brokerEpoch, config: config)
             return (log, disk, nil)
         } catch {
-            // Not even a folder was made: the next try may choose another directory.
+            // No folder was created, so the next attempt may choose another directory.
             if !disk.directory.hasFolder(folder.name) { forget(folder) }
             throw error
         }
@@ -284,28 +277,28 @@ package final class ReplicaDisks: Sendable {
         return (log, disk, report)
     }
 
-    /// Whether a directory has the folder of a log, whatever is in it.
+    /// Returns whether any directory has the folder, regardless of its contents.
     func hasFolder(_ folder: PartitionFolder) -> Bool { existing(folder) != nil }
 
     func existing(_ folder: PartitionFolder) -> ReplicaDisk? {
         placement.withLock { $0.disk[folder] }.map { disks[$0] }
     }
 
-    /// The position of a directory in `disks`, also for a failed one that has been replaced.
+    /// Returns the index of a directory in `disks`, also for a failed one that has been replaced.
     func position(of disk: ReplicaDisk) -> Int? {
         disks.firstIndex { $0.directory.path == disk.directory.path }
     }
 
-    /// Gives these directories no new logs as long as there are others.
+    /// Excludes these directories from the placement of new logs, unless no other is available.
     func cordon(_ paths: Set<String>) {
         placement.withLock { $0.cordoned = paths }
     }
 
-    /// Chooses a directory for a new log: the one with the fewest, and of those the one with the most
-    /// free space; while there are others, none that is nearly full or cordoned.
+    /// Places a new log in the directory with the fewest logs, then the most free space, avoiding full and cordoned
+    /// ones.
     private func place(_ folder: PartitionFolder) -> ReplicaDisk {
         let disks = self.disks
-        // Without the lock, since it asks the file systems; not where there is nothing to choose.
+        // Outside the lock, because it queries the file systems.
         let spaces = disks.map { disk in
             disk.hasFailed || disks.count == 1
                 ? nil : try? disk.directory.fileSystem.space(at: disk.directory.path)
@@ -332,7 +325,7 @@ package final class ReplicaDisks: Sendable {
         return disks[index]
     }
 
-    /// The log of a partition is on another disk now.
+    /// Records that a partition's log is now on `disk`.
     func moved(_ folder: PartitionFolder, to disk: ReplicaDisk) {
         guard let index = position(of: disk) else { return }
         placement.withLock { placement in
@@ -347,7 +340,7 @@ package final class ReplicaDisks: Sendable {
         placement.withLock { $0.forget(folder) }
     }
 
-    /// How many bytes of logs still have to be checked before all can be used, about.
+    /// Estimates the bytes that recovery still has to verify.
     func bytesToCheck() -> Int {
         let folders = placement.withLock { $0.disk }
         return folders.reduce(0) { sum, entry in
@@ -355,7 +348,7 @@ package final class ReplicaDisks: Sendable {
         }
     }
 
-    /// Removes the files of deleted logs.
+    /// Removes the files of deleted logs and interrupted moves.
     func removeLeftovers() {
         for (disk, copies) in zip(disks, leftoverCopies) {
             do throws(LogError) {
@@ -365,39 +358,39 @@ package final class ReplicaDisks: Sendable {
                 removeFiles(of: try disk.directory.deletedFolders(), on: disk)
             } catch {
                 logger.error(
-                    "can't look for the files of deleted logs",
+                    "failed to list the files of deleted logs",
                     metadata: ["directory": "\(disk.directory.path)", "error": "\(error)"])
             }
         }
     }
 
-    /// Removes the files of deleted logs.
     func removeFiles(of leftovers: [String], on disk: ReplicaDisk) {
         for (leftover, error) in disk.directory.removeDeleted(leftovers) {
             logger.error(
-                "can't remove the files of a deleted log",
+                "failed to remove the files of a deleted log",
                 metadata: ["path": "\(disk.directory.path)/\(leftover)", "error": "\(error)"])
         }
     }
 
-    // MARK: The end
+    // MARK: Shutdown
 
-    /// Gives the directories back; blocks until all flushes are done.
+    /// Closes and unlocks the directories; blocks until all flushes have completed.
     func close(clean: Bool, brokerEpoch: BrokerEpoch) {
         for disk in disks {
             disk.flusher.stop()
             if let failure = disk.directory.health.failure {
                 logger.warning(
-                    "a log directory failed and is left as it is",
+                    "a log directory has failed, and is not closed cleanly",
                     metadata: ["directory": "\(disk.directory.path)", "error": "\(failure)"])
             }
             do throws(LogError) {
-                // S5: what a failed sync has lost is known only in memory, so the next start must not trust the logs.
+                // S5: no clean-shutdown marker after a reopening, because only memory knows what a failed sync has
+                // lost.
                 try disk.directory.close(
                     clean: clean && disk.reopeningAttempts == 0, brokerEpoch: brokerEpoch)
             } catch {
                 logger.error(
-                    "a log directory could not be closed in order",
+                    "failed to close a log directory cleanly",
                     metadata: ["directory": "\(disk.directory.path)", "error": "\(error)"])
             }
         }

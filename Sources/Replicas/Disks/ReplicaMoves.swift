@@ -4,20 +4,17 @@ import NIOCore
 package import Storage
 import Synchronization
 
-/// The replicas that move from one log directory of this broker to another, one after the other.
-///
-/// Usable on any thread.
+/// The moves of replicas between this broker's log directories, which run one at a time; thread-safe.
 package final class ReplicaMoves: Sendable {
-    /// One replica's move.
     package final class Move: Sendable {
         package let replica: Replica
         package let target: ReplicaDisk
         package let progress = LogCopy.Progress()
-        /// Keeps the copying below a rate, and is stopped when the move is cancelled.
+        /// Limits the copy rate, and is stopped to cancel the move.
         fileprivate let throttle: CleanerThrottle
         private let reason = Mutex<String?>(nil)
 
-        /// - Parameter rate: the bytes a second; 0 for no limit.
+        /// - Parameter rate: bytes per second; 0 for no limit.
         init(replica: Replica, target: ReplicaDisk, rate: Int) {
             self.replica = replica
             self.target = target
@@ -25,7 +22,6 @@ package final class ReplicaMoves: Sendable {
         }
 
         var isCancelled: Bool { throttle.isStopping }
-        /// Why the move was given up.
         package var failure: String? { reason.withLock { $0 } }
 
         func cancel() { throttle.stop() }
@@ -33,7 +29,7 @@ package final class ReplicaMoves: Sendable {
     }
 
     private struct State {
-        /// The moves that wait, the one under way, and those that failed, until they are tried again.
+        /// The queued, running and failed moves; a failed one stays until it is retried.
         var moves: [TopicPartition: Move] = [:]
         var isStopping = false
     }
@@ -50,12 +46,10 @@ package final class ReplicaMoves: Sendable {
         return earlier !== move
     }
 
-    /// Gives up a move that has not come to its end.
     func cancel(_ id: TopicPartition) {
         state.withLock { $0.moves.removeValue(forKey: id) }?.cancel()
     }
 
-    /// The move has come to its end.
     func ended(_ move: Move) {
         state.withLock { state in
             if state.moves[move.replica.id] === move { state.moves[move.replica.id] = nil }
@@ -74,14 +68,14 @@ package final class ReplicaMoves: Sendable {
 }
 
 extension ReplicaManager {
-    /// With no more than this left to copy, the replica is paused for it.
+    /// The replica is paused for the final copy once at most this many bytes remain.
     private static let lastBytes = 4 << 20
-    /// After so many rounds the move is given up: records come in as fast as they are copied.
+    /// The move fails after this many rounds, because producers write as fast as it copies.
     private static let maxRounds = 100
 
-    /// Begins to move a replica to another log directory.
+    /// Starts moving a replica to another log directory.
     ///
-    /// - Parameter rate: the bytes a second; 0 for no limit.
+    /// - Parameter rate: bytes per second; 0 for no limit.
     package func move(_ replica: Replica, to target: ReplicaDisk, rate: Int) {
         let move = ReplicaMoves.Move(replica: replica, target: target, rate: rate)
         guard moves.begin(move) else { return }
@@ -92,7 +86,7 @@ extension ReplicaManager {
             } catch {
                 if move.isCancelled { return moves.ended(move) }
                 logger.error(
-                    "a replica was not moved",
+                    "failed to move a replica",
                     metadata: [
                         "partition": "\(replica.name)", "to": "\(target.directory.path)",
                         "error": "\(error)",
@@ -123,7 +117,7 @@ extension ReplicaManager {
                 }
                 if round > 0, copy.missing(of: plan) <= Self.lastBytes { break }
                 guard round < Self.maxRounds else {
-                    throw .offline("records come in as fast as they are copied; raise the rate")
+                    throw .offline("records arrive as fast as they are copied; raise the rate")
                 }
                 try checkFreeSpace(for: copy.missing(of: plan), on: move.target)
                 round += 1
@@ -140,7 +134,7 @@ extension ReplicaManager {
         try finish(move, copy, from: source)
     }
 
-    /// Refuses a copy that would fill the target disk, and so take the replicas that are there offline (C19).
+    /// C19: rejects a copy that would fill the target disk, which would take the replicas there offline.
     private func checkFreeSpace(for bytes: Int, on target: ReplicaDisk) throws(LogError) {
         let directory = target.directory
         guard let free = (try? directory.fileSystem.space(at: directory.path))?.free, free < bytes
@@ -150,12 +144,12 @@ extension ReplicaManager {
         )
     }
 
-    /// Does what is left while the replica waits.
+    /// Pauses the replica, copies the rest of its log, and switches to the copy.
     private func finish(
         _ move: ReplicaMoves.Move, _ copy: LogCopy, from source: ReplicaDisk
     ) throws(LogError) {
         let replica = move.replica
-        // Neither directory is reopened, should it fail, until it is settled which of the two logs counts.
+        // Neither directory may be reopened after a failure until it is settled which of the two logs is current.
         let fences = [source.fence, move.target.fence].filter { $0.beginWriting() }
         defer { for fence in fences { fence.endWriting() } }
         guard fences.count == 2 else {
@@ -187,7 +181,7 @@ extension ReplicaManager {
         }
         let result: Result<(Opening, Offset), LogError>
         do throws(LogError) {
-            // If the copy failed, the old log is opened again; it is as it was, but may be closed.
+            // If the copy failed, the old log is reopened; it is unchanged, but may be closed.
             if failure != nil { try source.directory.closeLog(opened.log) }
             let disk = failure == nil ? move.target : source
             var config = LogConfig()
@@ -220,12 +214,12 @@ extension ReplicaManager {
         } catch {
             // The next start finishes it.
             logger.error(
-                "can't remove the files of a log that was moved",
+                "failed to remove the old files of a moved log",
                 metadata: ["path": "\(source.directory.path)/\(leftover)", "error": "\(error)"])
         }
     }
 
-    /// Asks a replica on its loop; blocks until it has answered, `nil` if it never will.
+    /// Runs `body` on the replica's event loop and waits for it; returns `nil` if the loop has shut down.
     private func onLoop<T: Sendable>(
         _ replica: Replica, _ body: @escaping @Sendable (Replica) -> T?
     ) -> T? {

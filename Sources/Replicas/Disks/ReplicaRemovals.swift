@@ -1,21 +1,19 @@
 import Synchronization
 
-/// The logs of removed replicas on one disk: all that come while the disk is at work with some go together next.
-///
-/// A topic is deleted with all its partitions, and each would else wait for the disk apart.
+/// Batches the removal of logs on one disk, so that the partitions of a deleted topic share the disk's latency.
 final class ReplicaRemovals: Sendable {
     private struct State {
         var waiting: [RemovedLog] = []
         var isRunning = false
     }
 
-    // A lock, because replicas of all loops are removed; held to add and to take only.
+    // Locked, because replicas on any event loop are removed.
     private let state = Mutex(State())
 
-    /// How many are removed before the disk's threads do something else.
+    /// How many logs are removed before the disk's threads yield to other work.
     private static let batch = 500
 
-    /// Returns whether somebody has to begin with removing.
+    /// Queues a log, and returns whether the caller must start the removal.
     func add(_ log: RemovedLog) -> Bool {
         state.withLock { state in
             state.waiting.append(log)
@@ -24,7 +22,7 @@ final class ReplicaRemovals: Sendable {
         }
     }
 
-    /// The next ones; when there are none, `add` says so once more.
+    /// Returns the next batch; after an empty one, the next `add` returns `true`.
     func take() -> [RemovedLog] {
         state.withLock { state in
             let next = Array(state.waiting.prefix(Self.batch))

@@ -1,48 +1,41 @@
 import Essentials
 import Storage
 
-/// What an error of storage means for a replica, for its log directory, and for the broker.
+/// The single classification of what a storage error means for a replica, its log directory and the broker.
 ///
-/// Only this type decides that. `ReplicaDisk.judge` carries out what concerns the directory, and
-/// `Replica.storageFailed` what concerns the replica.
+/// `ReplicaDisk.handleError` applies it to the directory, and `Replica.storageFailed` to the replica.
 enum StorageVerdict: Equatable, CaseIterable {
-    /// Nothing is wrong with the log: it was asked for something that it can't do, or after it was closed.
+    /// The log is intact; the operation was invalid, or the log was already closed.
     case refused
-    /// The process or the machine is short of something, such as memory or file handles: the same call may
-    /// succeed soon.
+    /// A resource such as memory or file descriptors is exhausted; a retry may succeed.
     case tryAgain
-    /// The directory's disk is full: nothing is written there until there is room again.
+    /// The disk is full, and accepts no writes until space is freed.
     case noRoom
-    /// A read of this log has failed, and nothing is known to be corrupt: it stays in service, and the read is
-    /// retried (S15).
+    /// A read failed without evidence of corruption; the log stays in service, and the read is retried (S15).
     case unreadable
-    /// Records of this log are bad or missing: it leaves service, is looked through, and what is bad is
-    /// fetched again from another replica.
+    /// Records are corrupt or missing; the log leaves service, is verified, and is refetched from another replica.
     case replicaDamaged
-    /// This log can't be used until a person has looked at it; nothing is known to be wrong beside it.
+    /// This log is unusable until an operator intervenes; other logs are not affected.
     case replicaOffline
-    /// Nothing in the log directory can be relied on until it has been reopened (S16).
+    /// The whole log directory is offline until it is reopened (S16).
     case directoryOffline
-    /// The broker can't do its work, whatever it leaves out.
+    /// The error is fatal for the broker.
     case brokerStops
 
-    /// What was being done when the error came.
+    /// The operation that failed.
     enum Work: CaseIterable {
-        /// Reading, appending, cutting or compacting an open log.
+        /// Reading, appending to, truncating or compacting an open log.
         case use
-        /// Making what was appended durable.
         case flush
-        /// Opening a log, or making a new one.
+        /// Opening or creating a log.
         case open
-        /// Writing down what must be known of logs after a restart.
+        /// Writing a checkpoint or a marker.
         case note
-        /// Deleting a log.
         case delete
-        /// Opening a log directory as the broker starts.
+        /// Opening a log directory at startup.
         case openDirectory
     }
 
-    /// - Parameter directoryHasFailed: whether the log directory is known to be of no use any more.
     init(_ error: LogError, during work: Work, directoryHasFailed: Bool = false) {
         if directoryHasFailed {
             self = .directoryOffline
@@ -55,8 +48,7 @@ enum StorageVerdict: Equatable, CaseIterable {
             // A closed flusher never makes the log durable.
             self = work == .flush ? .replicaOffline : .refused
         case .offline:
-            // A flush that fails takes the whole directory out of use; this one came to a log that was out of use
-            // already.
+            // A failed flush takes the whole directory offline, but this log was already offline.
             self =
                 switch work {
                 case .flush: .refused
@@ -79,7 +71,8 @@ enum StorageVerdict: Equatable, CaseIterable {
 
     private init(_ cause: FileError, during work: Work) {
         if cause.isFailedSync {
-            // What was written before may be lost, and no later sync would report it.
+            // S6: a failed sync takes the directory offline. Earlier writes may be lost, and no later sync would report
+            // it.
             self = .directoryOffline
         } else if cause.isOutOfSpace {
             self = work == .openDirectory ? .brokerStops : .noRoom
@@ -91,7 +84,7 @@ enum StorageVerdict: Equatable, CaseIterable {
                 // A missing file concerns one log; a failed write concerns the whole disk.
                 self = cause.isFailedWrite ? .directoryOffline : .replicaDamaged
             case .open:
-                // The log may be there again when somebody has mended or mounted what it is on.
+                // The log may become available once the disk is repaired or mounted.
                 self = .tryAgain
             case .note, .openDirectory:
                 self = .directoryOffline

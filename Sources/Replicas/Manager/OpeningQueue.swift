@@ -4,36 +4,33 @@ import Replication
 import Storage
 import Synchronization
 
-/// A replica whose log is to be opened, or made.
+/// A request to open or create a replica's log.
 struct LogOpening: Sendable {
     var replica: Replica
-    /// What it means if there is none.
+    /// How to treat a missing log.
     var absence: LogAbsence
-    /// The registration under which a new one is made.
+    /// The broker epoch to record in a new log.
     var brokerEpoch: BrokerEpoch
-    /// Whether this broker does not serve before.
+    /// Whether the broker waits for this log before it serves.
     var isAwaited: Bool
     var recovery: RecoveryOptions
 }
 
-/// The logs that wait to be opened; any thread.
-///
-/// After a start there may be thousands, and somebody may be waiting for the one that was added last.
+/// The thread-safe queue of logs to open, in which urgent ones overtake the thousands that a start may add.
 final class OpeningQueue: Sendable {
     private struct State {
         var urgent: Deque<LogOpening> = []
         var others: Deque<LogOpening> = []
-        /// How many threads are at work with them.
+        /// The number of threads that drain the queue.
         var threads = 0
     }
 
-    /// How many a thread opens before it lets other work have its turn.
+    /// How many logs a thread opens before it yields to other work.
     static let turn = 32
 
-    // A lock, because several threads open logs; held to add and to take only.
     private let state = Mutex(State())
 
-    /// Returns how many more threads are to call `next`, each until it is given none.
+    /// Adds requests, and returns how many more threads must call `next` until it returns `nil`.
     func add(_ openings: [LogOpening], isUrgent: Bool, maxThreads: Int) -> Int {
         state.withLock { state in
             if isUrgent {
@@ -47,7 +44,7 @@ final class OpeningQueue: Sendable {
         }
     }
 
-    /// The next one; without any the thread that asks counts as one no more.
+    /// Returns the next request, or `nil`, after which the calling thread no longer counts as draining.
     func next() -> LogOpening? {
         state.withLock { state in
             if let next = state.urgent.popFirst() ?? state.others.popFirst() { return next }

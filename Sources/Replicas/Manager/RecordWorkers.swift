@@ -5,23 +5,21 @@ import Port
 import Storage
 import Synchronization
 
-/// Threads for work on records whose cost the size of a request does not tell: unpacking, compressing, and
-/// converting from and to the readable form.
+/// A thread pool for work whose cost the request size does not bound: decompression, compression and conversion.
 ///
-/// What one connection asks for is done one after the other, in its order, and connections take turns: so
-/// nobody waits for long behind the work that somebody else has caused. The memory that a piece of work may
-/// take counts against the pool `decompression`; without room for it the work waits, unless nothing else runs.
+/// Each connection's jobs run in order, and connections are served round-robin, so that none can starve another. A job
+/// reserves its memory in the `decompression` pool, and waits for that unless nothing else is running.
 package final class RecordWorkers: Sendable {
-    /// One piece of work, for whoever may want it no longer.
+    /// A handle for cancelling a job.
     package final class Ticket: Sendable {
-        // A lock: it is cancelled on one thread and begun on another.
+        // Locked, because one thread may cancel the job while another starts it.
         private let work: Mutex<(@Sendable () -> Void)?>
 
         fileprivate init(_ work: @escaping @Sendable () -> Void) {
             self.work = Mutex(work)
         }
 
-        /// It isn't begun any more, and what it would have worked on is let go of.
+        /// Prevents the job from starting, and releases what it captured.
         package func cancel() { work.withLock { $0 = nil } }
 
         fileprivate func take() -> (@Sendable () -> Void)? {
@@ -36,14 +34,14 @@ package final class RecordWorkers: Sendable {
         var ticket: Ticket
         var connection: ObjectIdentifier
         var maxBytes: Int
-        /// Called instead of the work when that is not wanted any more.
+        /// Called instead of the work after a cancellation or at shutdown.
         var giveUp: @Sendable () -> Void
     }
 
     private struct State {
-        /// What each connection waits for; there is an entry while something of it runs, too.
+        /// The queued jobs by connection; an entry also exists while a job runs.
         var waiting: [ObjectIdentifier: Deque<Job>] = [:]
-        /// The connections of which something waits and nothing runs, in the order of their turns.
+        /// The connections with queued jobs and no running one, in round-robin order.
         var turns = Deque<ObjectIdentifier>()
         var running = 0
         var isStopped = false
@@ -51,7 +49,6 @@ package final class RecordWorkers: Sendable {
 
     private let memory: MemoryAccount
     private let pool: WorkerPool
-    // A lock, because event loops hand in what threads take out; held for that only.
     private let state = Mutex(State())
 
     init(memory: MemoryBudget, threads: Int = max(2, System.coreCount / 2)) {
@@ -59,14 +56,13 @@ package final class RecordWorkers: Sendable {
         pool = WorkerPool(name: "record-worker", threads: threads)
     }
 
-    /// The most memory that a piece of work may take.
+    /// The most memory that one job may use.
     var maxBytes: Int { memory.budget.limits[.decompression] }
 
-    /// Performs `work` on a thread of its own and calls `completion` with the answer on `eventLoop`; with
-    /// `nil` if it was cancelled, or the broker stops, before it began.
+    /// Runs `work` on a worker thread and calls `completion` on `eventLoop`, in order for each connection.
     ///
-    /// Completions come in the order of the calls for the same connection.
-    /// - Parameter maxBytes: the most memory that the work takes.
+    /// The result is `nil` if the job was cancelled, or the broker stopped, before it started.
+    /// - Parameter maxBytes: the most memory that `work` uses.
     @discardableResult
     package func perform<Answer: Sendable>(
         for connection: ObjectIdentifier, maxBytes: Int, on eventLoop: any EventLoop,
@@ -94,7 +90,7 @@ package final class RecordWorkers: Sendable {
         return ticket
     }
 
-    /// Ends the threads, each after the work that it is at.
+    /// Abandons the queued jobs and waits for the running ones.
     func stop() async {
         let left = state.withLock { state in
             defer {
@@ -108,7 +104,7 @@ package final class RecordWorkers: Sendable {
         await pool.shutdown()
     }
 
-    /// Begins as much as there are threads and memory for.
+    /// Starts as many jobs as threads and memory allow.
     private func startWork() {
         while let job = next() {
             pool.submit { [self] isStopping in
@@ -127,7 +123,7 @@ package final class RecordWorkers: Sendable {
             guard state.running < pool.threadCount, let connection = state.turns.first,
                 let job = state.waiting[connection]?.first
             else { return nil }
-            // Alone it may go above the limit: nothing else could make room for it.
+            // The only job may exceed the limit, because no other job would release memory for it.
             if state.running == 0 {
                 memory.take(job.maxBytes, from: .decompression)
             } else if !memory.reserve(job.maxBytes, in: .decompression) {

@@ -2,10 +2,10 @@ import Essentials
 import Logging
 import Synchronization
 
-/// Says every now and then how far a broker has got with opening its logs; any thread.
+/// Periodically logs the progress of log recovery at startup; thread-safe.
 final class RecoveryProgress: Sendable {
     private struct State {
-        /// Logs, and the bytes in them that have to be checked.
+        /// The number of logs, and of bytes to verify.
         var total = (logs: 0, bytes: 0)
         var done = (logs: 0, bytes: 0)
         var start = MonotonicTime.zero
@@ -15,35 +15,33 @@ final class RecoveryProgress: Sendable {
     private static let pause = Duration.seconds(2)
 
     private let logger: Logger
-    // A lock, because logs are opened on several threads.
     private let state = Mutex(State())
 
     init(logger: Logger) {
         self.logger = logger
     }
 
-    /// From now on so many logs are opened.
     func begin(logs: Int, now: MonotonicTime = SystemClock.now) {
         state.withLock { state in
             state = State(total: (logs, 0), start: now, lastLine: now)
         }
     }
 
-    /// So many bytes in them have yet to be checked.
+    /// Sets the number of bytes that remain to be verified.
     func left(bytes: Int) {
         state.withLock { $0.total.bytes = $0.done.bytes + bytes }
     }
 
     var isOver: Bool { state.withLock { $0.done.logs >= $0.total.logs } }
 
-    /// One more is open, or can't be opened.
+    /// Counts a log that was opened or failed to open.
     func opened(checkedBytes: Int, now: MonotonicTime = SystemClock.now) {
         let line = state.withLock { state -> String? in
             guard state.done.logs < state.total.logs else { return nil }
             state.done.logs += 1
             state.done.bytes += checkedBytes
             guard state.done.logs < state.total.logs else {
-                // Silent where nobody has seen that it began.
+                // The summary is logged only if progress was logged before.
                 guard state.lastLine > state.start else { return nil }
                 return "recovered \(state.total.logs) logs,"
                     + " \(Self.gigabytes(state.done.bytes)) GB checked,"
@@ -58,7 +56,7 @@ final class RecoveryProgress: Sendable {
 
     private static func line(_ state: State, elapsed: Duration) -> String {
         let logs = Double(state.done.logs) / Double(state.total.logs)
-        // By the bytes, where there are any to speak of.
+        // The estimate uses the bytes, if any need to be verified.
         let bytes = state.total.bytes > 0 ? Double(state.done.bytes) / Double(state.total.bytes) : 1
         let part = max(0.001, min(logs, bytes))
         let left = Double(elapsed.milliseconds) / 1_000 * (1 - part) / part

@@ -3,7 +3,7 @@ package import Logging
 package import Port
 import Storage
 
-/// What every replica of a broker shares; immutable.
+/// The immutable dependencies that all replicas of a broker share.
 package final class ReplicaEnvironment: Sendable {
     package let nodeID: NodeID
     let copySpeed: CopySpeed
@@ -13,13 +13,11 @@ package final class ReplicaEnvironment: Sendable {
     package let lostRecords = LostRecords()
     package let unreadableLogs = UnreadableLogs()
     package let memory: MemoryBudget
-    /// What clients read from this broker.
     package let servedBytes = ServedBytes()
-    /// Unpack and convert records.
     package let workers: RecordWorkers
-    /// The time of day in milliseconds since 1970; it may step either way.
+    /// Returns milliseconds since 1970; may step in either direction.
     package let wallClock: @Sendable () -> Int64
-    /// How long partitions know a producer that sends nothing.
+    /// How long partitions retain the state of an idle producer.
     let producerExpiration: Duration
     package let limits: StateLimits
     package let logger: Logger
@@ -50,7 +48,7 @@ package final class ReplicaEnvironment: Sendable {
         SystemClock.unixMilliseconds
     }
 
-    /// Runs `body` on a storage thread, unless the broker stops first; the next start finds what was not done.
+    /// Runs `body` on a storage thread, unless the broker stops first; the next start completes skipped work.
     func onPool(_ body: @escaping @Sendable () -> Void) {
         pool.run(body)
     }

@@ -4,28 +4,27 @@ import NIOCore
 import Replication
 import Storage
 
-/// What comes to a replica from the metadata, from storage threads and from the controller: all that moves
-/// it from one phase to the next.
+/// An event from the metadata, a storage thread or the controller that may change a replica's phase.
 ///
-/// What clients and other replicas ask comes often, and has functions of its own.
+/// Produce and fetch requests are frequent, and use direct calls instead.
 enum ReplicaEvent: Sendable {
-    /// The metadata log's newest word on the partition and its topic.
+    /// The latest partition state and topic settings.
     case assigned(PartitionAssignment, ReplicaSettings)
-    /// The log is open, and all that is in it is sound.
+    /// The log is open and intact.
     case opened(OpenedLog, highWatermark: Offset)
-    /// The log is open, and good only up to some offset.
+    /// The log is open, but valid only up to some offset.
     case openedDamaged(DamagedLog, highWatermark: Offset)
     case openingFailed(LogError)
-    /// A log directory has failed, which may be this replica's.
+    /// A log directory has failed, not necessarily this replica's.
     case diskFailed(ReplicaDisk, LogError)
-    /// The disk has become full, or has room again.
+    /// The disk has become full, or has free space again.
     case roomChanged
-    /// The controller has answered that it knows of the damage.
+    /// The controller has acknowledged the corruption report.
     case damageKnown
 }
 
 extension Replica {
-    /// The one way into the replica for whatever may change its phase.
+    /// Handles an event; the only entry point for phase changes.
     func handle(_ event: ReplicaEvent) {
         eventLoop.preconditionInEventLoop()
         environment.logger.trace(

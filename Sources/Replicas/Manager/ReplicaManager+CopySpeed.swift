@@ -2,7 +2,7 @@ import Essentials
 import NIOCore
 
 extension ReplicaManager {
-    /// Has replicas that are being added copy no faster than clients' writes allow.
+    /// Starts the timer that adapts the replication throttle to the produce latency.
     func startCopySpeed() {
         controlLoop.execute { [self] in
             guard !isStopping else { return }

@@ -3,14 +3,14 @@ import Logging
 import NIOCore
 package import Storage
 
-/// Log directories that fail while the broker runs: their replicas go offline, and the directory is reopened.
+/// Log directory failures at run time: the replicas go offline until the directory is reopened.
 extension ReplicaManager {
-    /// A directory that fails again within this time is reopened after a longer pause, so that a dying disk does
-    /// not move leaders every second.
+    /// A directory that fails again within this time backs off longer, so that a dying disk does not keep moving
+    /// leaders.
     private static let stableTime = Duration.seconds(600)
     private static let reopeningBackoff = Backoff(initial: .seconds(1), limit: .seconds(30))
 
-    /// Takes every replica on a log directory that has failed out of service, until it is reopened; any thread.
+    /// Takes the replicas of a failed log directory offline, and only those (S12); callable on any thread.
     package func diskFailed(_ disk: ReplicaDisk, _ error: LogError) {
         for shard in shards {
             shard.eventLoop.execute {
@@ -29,7 +29,7 @@ extension ReplicaManager {
     }
 
     private func reopen(_ disk: ReplicaDisk, attempts: Int) {
-        // Until then it is not decided which of the logs in the directories count.
+        // Startup must first resolve duplicate and unassigned logs.
         guard case .done = startup else { return reopenLater(disk, attempts: attempts - 1) }
         guard openings.begin() else { return }
         // On the disk's own threads, because it may hang.
@@ -38,11 +38,11 @@ extension ReplicaManager {
             do throws(LogError) {
                 try disks.reopen(disk, attempts: attempts)
                 logger.notice(
-                    "a failed log directory was reopened; its replicas recover their logs",
+                    "a failed log directory was reopened; recovering its logs",
                     metadata: ["path": "\(disk.directory.path)"])
             } catch {
                 logger.warning(
-                    "can't reopen a failed log directory",
+                    "failed to reopen a log directory",
                     metadata: ["path": "\(disk.directory.path)", "error": "\(error)"])
                 if !disk.directory.health.needsRestart { reopenLater(disk, attempts: attempts) }
             }

@@ -5,23 +5,20 @@ package import Port
 package import Storage
 
 extension ReplicaManager {
-    /// What the replicas of a broker start with.
     package struct Options: Sendable {
         var clusterID: String
         package var nodeID: NodeID
-        /// The `log.dirs` that can be used: new partitions go to the one with the fewest.
+        /// The usable `log.dirs`.
         var logDirectories: [String]
-        /// Others that are configured and can't be used.
         package var unusableDirectories: [LogDirectorySurvey.Unusable] = []
-        /// The one of them that the broker can't do without.
+        /// The directory without which the broker cannot run.
         package var requiredDirectory: String?
-        /// The broker's own configuration, which also holds for topics without configs of their own.
+        /// The broker's configuration, which also provides the defaults for topics.
         var node: NodeConfiguration
-        /// The node's memory budget.
         package var memory: MemoryBudget
         package var cleaner: LogCleaner.Options
         var scrubber: LogScrubber.Options
-        /// How often high watermarks are noted.
+        /// The interval between high watermark checkpoints.
         var checkpointInterval = Duration.seconds(5)
         package var onLimitRefusal: StateLimits.RefusalHandler = { _, _ in }
         /// Milliseconds since 1970.
@@ -37,7 +34,7 @@ extension ReplicaManager {
             scrubber = LogScrubber.Options(maxBytesPerSecond: node.scrubMaxBytesPerSecond)
         }
 
-        /// Threads that open, close and delete logs.
+        /// The number of threads that open, close and delete logs.
         var storageThreads: Int { node.recoveryThreads * max(1, node.logDirectories.count) }
     }
 }

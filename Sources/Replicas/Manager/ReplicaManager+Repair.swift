@@ -6,7 +6,7 @@ import Storage
 
 /// The steps of `CorruptionRepair` that run on storage threads.
 extension ReplicaManager {
-    /// Verifies a whole log and returns it to the replica; the caller has called `openings.begin`.
+    /// Verifies a whole log and returns it to the replica; the caller has called `pendingOperations.begin`.
     ///
     /// - Parameters:
     ///   - end: where the corruption starts, if that is known.
@@ -35,7 +35,7 @@ extension ReplicaManager {
             return .failure(.io(error))
         }
         do throws(LogError) {
-            // First, so that after a restart the log is not mistaken for a valid one.
+            // S4: marked first, so that after a restart the log is not mistaken for a valid one.
             if isCorrupt { try log.markDamaged(at: log.logStartOffset) }
             var end = end
             if end == nil, let (offset, error) = try log.verify() {
@@ -52,13 +52,13 @@ extension ReplicaManager {
             try log.markDamaged(at: offset)
             return .success(.damaged(DamagedLog(opened: opened, offset: offset)))
         } catch {
-            // Nothing of a log that can't be read is worth keeping, once another replica has its records.
+            // The whole log is treated as corrupt, and is discarded once another replica has its records.
             _ = disk.judge(error, during: .note)
             return .success(.damaged(all))
         }
     }
 
-    /// Truncates a corrupt log and returns it to the replica; the caller has called `openings.begin`.
+    /// Truncates a corrupt log and returns it to the replica; the caller has called `pendingOperations.begin`.
     func repair(_ replica: Replica, _ damaged: DamagedLog) {
         onPool { [self] in
             let failure: LogError?
@@ -81,7 +81,7 @@ extension ReplicaManager {
         let delay = replica.reopener.backOff()
         if replica.reopener.failures == 1 {
             logger.error(
-                "can't cut off what is damaged, trying again",
+                "failed to truncate a corrupt log; retrying",
                 metadata: ["partition": "\(replica.name)", "error": "\(failure)"])
         }
         replica.eventLoop.scheduleTask(in: delay) {

@@ -3,7 +3,7 @@ import Logging
 import NIOCore
 import Storage
 
-/// Log directories whose disks become full, and have room again.
+/// Detecting full disks, and resuming when space is free again (S8).
 extension ReplicaManager {
     private static let roomCheckInterval = TimeAmount.seconds(1)
 
@@ -18,7 +18,7 @@ extension ReplicaManager {
     }
 
     private func checkRoom() {
-        // A disk that hangs is not asked again until it has answered.
+        // A hung disk must not accumulate checks.
         guard !isCheckingRoom else { return }
         isCheckingRoom = true
         onPool { [self] in
@@ -27,17 +27,17 @@ extension ReplicaManager {
         }
     }
 
-    /// - Parameter reason: why there is none; `nil` when there is some again.
+    /// - Parameter reason: why the disk is full; `nil` when it has free space again.
     private func roomChanged(on disk: ReplicaDisk, _ reason: String?) {
         let path = disk.directory.path
         if let reason {
             logger.error(
-                "a log directory is full: other brokers lead where they can, until there is room again",
+                "a log directory is full; leadership moves to other brokers where possible until space is freed",
                 metadata: ["path": "\(path)", "reason": "\(reason)"])
-            // To keep the reserve that is used for what must be written all the same.
+            // Updates the space reserve, which is kept for writes that must succeed on a full disk.
             onPool { disk.checkRoom() }
         } else {
-            logger.info("a log directory has room again", metadata: ["path": "\(path)"])
+            logger.info("a log directory has free space again", metadata: ["path": "\(path)"])
         }
         for shard in shards {
             shard.eventLoop.execute {

@@ -5,7 +5,7 @@ extension ReplicaManager {
     /// The most findings that are listed; a failed disk or broker can cause thousands.
     private static let maxStallFindings = 10
 
-    /// What makes no progress on this broker, each in a sentence with the next step; on any thread.
+    /// The health findings for stalled partitions and compactions; readable on any thread.
     package var stalls: [String] {
         let all =
             shards.flatMap { $0.stalls.withLock { $0 } }.sorted()

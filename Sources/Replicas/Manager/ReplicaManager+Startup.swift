@@ -3,27 +3,22 @@ import HashTreeCollections
 import Metadata
 import NIOCore
 
-/// From the first image to the first replicas: logs that are not assigned here make way, those that are
-/// get opened.
-///
-/// All of it waits for disks, and so none of it happens on the control loop.
+/// Startup: unassigned logs are removed and then assigned logs are opened, both on storage threads.
 extension ReplicaManager {
     enum Startup {
         /// No image yet.
         case new
-        /// Logs that are not assigned here are making way, going by an image; this is the newest.
+        /// Unassigned logs are being removed; `newest` may be newer than the image that the removal uses.
         case makingWay(newest: MetadataImage)
         case done
     }
 
-    /// Whether this broker may serve: every log that it might have to lead at once was opened, or can't be and the
-    /// controller knows; control loop only.
+    /// Whether every log that this broker may have to lead immediately is open or reported offline; control loop only.
     ///
-    /// All other logs, which are most of them while other brokers serve, are opened while it does: each of those
-    /// replicas follows its leader, and returns to the ISR, as soon as its own log is open. Only if the metadata may be
-    /// older than the logs all are waited for, since the controller then knows too little to elect leaders.
+    /// The other logs open while the broker serves, and each replica rejoins the ISR on its own. If the metadata may be
+    /// stale, all logs are awaited, because the controller then knows too little to elect leaders.
     package var isReady: Bool {
-        // What fails later is no reason to look as if this broker had only started.
+        // A later failure must not make the broker appear to be starting.
         if wasReady { return true }
         guard case .done = startup, awaitedOpenings.isEmpty, environment.reports.isSettled else {
             return false
@@ -33,7 +28,7 @@ extension ReplicaManager {
         return true
     }
 
-    /// Removes what is not assigned here, and then brings the replicas to life.
+    /// Removes the unassigned logs, and then starts the replicas.
     func start(with image: MetadataImage) {
         startup = .makingWay(newest: image)
         guard openings.begin() else { return }
@@ -55,18 +50,18 @@ extension ReplicaManager {
         startup = .done
         settleDoubt()
         recoveryProgress.begin(logs: newest.partitions(on: broker).count)
-        // Only of use where it takes long.
+        // The estimate is needed only if recovery is slow.
         controlLoop.scheduleTask(in: .seconds(1)) { [self] in
             guard !recoveryProgress.isOver else { return }
             onPool { [self] in recoveryProgress.left(bytes: disks.bytesToCheck()) }
         }
-        // A broker that is fenced is given no new ones.
+        // A fenced broker is assigned no new replicas.
         assignedBefore = Set(newest.partitions(on: broker))
         onPool { [disks] in disks.removeLeftovers() }
         update(to: newest, MetadataDelta(), isFirst: true)
     }
 
-    /// A log that was waited for is open, or can't be opened; from any thread.
+    /// Records that an awaited log has opened or failed to open; callable on any thread.
     func awaitedOpeningEnded(_ id: TopicPartition) {
         controlLoop.execute { [self] in awaitedOpenings.remove(id) }
     }

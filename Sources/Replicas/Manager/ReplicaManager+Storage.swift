@@ -6,7 +6,7 @@ import NIOCore
 import Replication
 import Storage
 
-/// Logs that open, are deleted, checkpointed and closed, all on storage threads.
+/// Opening, deleting, checkpointing and closing logs on storage threads.
 extension ReplicaManager {
     package func onPool(_ body: @escaping @Sendable () -> Void) {
         environment.onPool(body)
@@ -14,14 +14,11 @@ extension ReplicaManager {
 
     // MARK: Opening
 
-    /// Has the log of a replica opened, or made, on a storage thread.
     func open(_ replica: Replica) {
         open([replica], isUrgent: true)
     }
 
-    /// Has the logs of replicas opened, or made, on storage threads.
-    ///
-    /// - Parameter isUrgent: whether somebody may be waiting for them; the others come after all that are.
+    /// Opens or creates the logs of replicas on storage threads, urgent ones first.
     func open(
         _ replicas: [Replica], isUrgent: Bool,
         recovery: RecoveryOptions = RecoveryOptions(failsIfUnreadable: true)
@@ -45,7 +42,7 @@ extension ReplicaManager {
         for _ in 0..<threads { onPool { [self] in openSome() } }
     }
 
-    /// Opens some of the logs that wait, and then lets others have this thread before it goes on.
+    /// Opens a batch of queued logs, and then yields the thread to other work.
     private func openSome() {
         for _ in 0..<OpeningQueue.turn {
             guard let next = waitingOpenings.next() else { return }
@@ -62,12 +59,12 @@ extension ReplicaManager {
         let result: Result<(Opening, Offset), LogError>
         var checkedBytes = 0
         do throws(LogError) {
-            // The broker stops, and would only close the log again.
+            // The broker is stopping, and would only close the log again.
             guard !openings.isStopping else { throw .closed }
             let (log, disk, report) = try disks.openLog(
                 folder, topicID: replica.id.topic, brokerEpoch: opening.brokerEpoch, config: config,
                 mayCreate: opening.absence != .offline, recovery: opening.recovery)
-            // Without a report the log has just been made.
+            // A newly created log has no recovery report.
             if report == nil, opening.absence == .lost { reportLost(replica) }
             note(report, of: folder)
             checkedBytes = report?.checkedBytes ?? 0
@@ -75,7 +72,7 @@ extension ReplicaManager {
             let highWatermark = disk.directory.checkpoint(of: folder.name).highWatermark
             if case .damaged(let offset, let error)? = report?.outcome {
                 logger.error(
-                    "a log is damaged",
+                    "a log is corrupt",
                     metadata: [
                         "partition": "\(folder)", "offset": "\(offset)", "error": "\(error)",
                     ])
@@ -104,17 +101,17 @@ extension ReplicaManager {
         recoveryProgress.opened(checkedBytes: checkedBytes)
         replica.eventLoop.execute { [self] in
             opened(replica, result)
-            // Last, because the broker must not count as ready before the replica has reported what it has to.
+            // Last, so that the broker does not count as ready before the replica has queued its reports.
             if opening.isAwaited { awaitedOpeningEnded(replica.id) }
         }
     }
 
-    /// Before this broker serves: a replica that starts anew must not lead while others may have its records.
+    /// C5: reports a lost log before the broker serves, so that the empty replica is never trusted to lead.
     private func reportLost(_ replica: Replica) {
         logger.error(
             """
-            the log that a replica had is in none of the log directories; it is fetched anew from another replica. \
-            If there is none, the partition has no leader before `millrace topic restore` finds its records, or an \
+            a replica's log is missing from all log directories, and will be refetched from another replica. \
+            If no replica has it, the partition has no leader until `millrace topic restore` finds its records, or an \
             unclean election is allowed for its topic (unclean.leader.election.enable=true)
             """, metadata: ["partition": "\(replica.name)"])
         environment.reports.report(replica.id, .online, isLost: true)
@@ -124,14 +121,14 @@ extension ReplicaManager {
         switch report?.outcome {
         case .recovered(let truncatedBytes)? where truncatedBytes > 0:
             logger.warning(
-                "cut off a torn tail",
+                "truncated an incomplete write at the end of a log",
                 metadata: ["partition": "\(folder)", "bytes": "\(truncatedBytes)"])
         case .recovered?, .trusted?, .damaged?, nil:
             break
         }
     }
 
-    /// What a storage thread brings back to its replica.
+    /// The result of opening or verifying a log.
     enum Opening: Sendable {
         case sound(OpenedLog)
         case damaged(DamagedLog)
@@ -144,7 +141,7 @@ extension ReplicaManager {
         }
     }
 
-    /// Gives a replica its log, unless it is gone meanwhile; ends what was begun with `openings`.
+    /// Passes a log to its replica, unless that has closed meanwhile, and ends the pending operation.
     func opened(_ replica: Replica, _ result: Result<(Opening, Offset), LogError>) {
         switch result {
         case .success((let opening, let highWatermark)):
@@ -153,9 +150,9 @@ extension ReplicaManager {
             case .closed(isRemoved: true):
                 remove(opened, of: replica)
             case .closed(isRemoved: false):
-                // The broker stops, and closes this log in order like any other.
+                // The broker is stopping, so the log is closed cleanly like any other.
                 onPool { [self] in
-                    attempt("close a log in order", opened.log.folder) { () throws(LogError) in
+                    attempt("close a log cleanly", opened.log.folder) { () throws(LogError) in
                         try opened.disk.directory.closeLog(opened.log)
                     }
                     openings.end()
@@ -188,7 +185,7 @@ extension ReplicaManager {
         }
     }
 
-    /// Whether a log that could not be opened because of `error` may open later without an operator.
+    /// Returns whether a log that failed to open with `error` may open later without an operator.
     private static func mayPass(_ error: LogError) -> Bool {
         switch StorageVerdict(error, during: .open) {
         case .tryAgain, .noRoom, .unreadable, .directoryOffline:
@@ -200,22 +197,21 @@ extension ReplicaManager {
         }
     }
 
-    /// How long to wait before something is tried again that failed so often: seconds, and more each time.
+    /// Returns the retry backoff after this many failures.
     static func pause(after failures: Int) -> TimeAmount {
         TimeAmount(Backoff(initial: .seconds(1), limit: .seconds(10)).pause(after: failures))
     }
 
     // MARK: Removing
 
-    /// Deletes the log of a removed replica, or sets it aside; ends what the caller has begun with
-    /// `openings`.
+    /// Deletes or quarantines the log of a removed replica, and ends the caller's pending operation.
     func remove(_ opened: OpenedLog, of replica: Replica) {
         let removed = RemovedLog(
             log: opened.log, folder: replica.folder, topicID: replica.id.topic)
         if opened.disk.removals.add(removed) { removeLogs(on: opened.disk) }
     }
 
-    /// On threads of the disk's own, so that logs are opened meanwhile.
+    /// Removes logs on the disk's own threads, so that the storage threads can open logs meanwhile.
     private func removeLogs(on disk: ReplicaDisk) {
         disk.threads.run { [self, disks] in
             let logs = disk.removals.take()
@@ -223,14 +219,13 @@ extension ReplicaManager {
             let leftovers = disks.remove(logs, on: disk)
             controlLoop.execute { for log in logs { self.folderIsFree(log.folder) } }
             disks.removeFiles(of: leftovers, on: disk)
-            // Before these count as removed, or a stop would not wait for the next ones.
+            // Before these operations end, or a shutdown would not wait for the next batch.
             removeLogs(on: disk)
             for _ in logs { openings.end() }
         }
     }
 
-    /// Deletes the log of a removed replica that could not be opened, or sets it aside; ends what the caller has
-    /// begun with `openings`.
+    /// Like `remove`, for a log that failed to open.
     func removeUnopened(_ replica: Replica) {
         let folder = replica.folder
         onPool { [self] in
@@ -266,7 +261,7 @@ extension ReplicaManager {
         }
     }
 
-    /// Notes the high watermarks and recovery points of one loop's replicas.
+    /// Checkpoints the high watermarks and recovery points of one shard's replicas.
     private func checkpoint(_ shard: ReplicaShard) {
         let checkpoints = shard.takeCheckpoints()
         guard !checkpoints.isEmpty else { return }
@@ -292,7 +287,7 @@ extension ReplicaManager {
             retentionTimer = controlLoop.scheduleRepeatedTask(
                 initialDelay: interval, delay: interval
             ) { [unowned self] _ in
-                // Records carry the time of the wall clock.
+                // Record timestamps are wall-clock times.
                 let wallClock = environment.wallClock()
                 for shard in shards {
                     shard.eventLoop.execute { shard.retain(wallClock: wallClock) }
@@ -301,9 +296,9 @@ extension ReplicaManager {
         }
     }
 
-    // MARK: The end
+    // MARK: Shutdown
 
-    /// Ends all service, makes every log durable and leaves the mark of a clean stop.
+    /// Stops all replicas, syncs every log, and writes the clean-shutdown markers last (S5).
     package func stop() async {
         let isFirst = await withCheckedContinuation { continuation in
             controlLoop.execute { [self] in
@@ -350,10 +345,10 @@ extension ReplicaManager {
     }
 
     private func close(_ all: [(opened: OpenedLog, highWatermark: Offset)]) async {
-        // A failed directory is left as it is; the next start looks through its logs.
+        // A failed directory is left untouched; the next start recovers its logs.
         let logs = all.filter { !$0.opened.disk.hasFailed }
         await flush(logs.map(\.opened))
-        // Only now may high watermarks be noted in full: all below them is durable.
+        // The full high watermarks may be checkpointed only now that all records below them are durable.
         await pools.storage.runAndWait { [self] in
             for disk in disks.disks where !disk.hasFailed {
                 var checkpoints: [String: LogCheckpoint] = [:]
@@ -367,13 +362,13 @@ extension ReplicaManager {
             }
         }
         await onPool(each: logs.map(\.opened)) { [self] opened in
-            attempt("close a log in order", opened.log.folder) { () throws(LogError) in
+            attempt("close a log cleanly", opened.log.folder) { () throws(LogError) in
                 try opened.disk.directory.closeLog(opened.log)
             }
         }
     }
 
-    /// Makes all the logs durable, together where that is cheaper.
+    /// Syncs all the logs, with group commit where possible.
     private func flush(_ logs: [OpenedLog]) async {
         await withTaskGroup(of: Void.self) { group in
             for opened in logs {
@@ -392,7 +387,7 @@ extension ReplicaManager {
         }
     }
 
-    /// Calls `body` for each of the logs, on all storage threads, and returns when that is done.
+    /// Calls `body` for each log, spread over all storage threads, and waits for completion.
     private func onPool(
         each logs: [OpenedLog], _ body: @escaping @Sendable (OpenedLog) -> Void
     ) async {
@@ -416,7 +411,7 @@ extension ReplicaManager {
         do throws(LogError) {
             try body()
         } catch {
-            logger.error("can't \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
+            logger.error("failed to \(what)", metadata: ["path": "\(path)", "error": "\(error)"])
         }
     }
 }

@@ -5,15 +5,14 @@ package import NIOCore
 package import Storage
 import Synchronization
 
-/// Logs that were set aside, and that an operator wants to be used.
+/// Restoring a stray log at an operator's request.
 extension ReplicaManager {
-    /// Puts a log that was set aside in the place of the one with which the replica of its name began
-    /// anew, and which has no records.
+    /// Replaces a replica's empty, recreated log with the stray log of the same partition.
     ///
-    /// For when nobody can tell whose the log was, and no other replica has the records.
+    /// Needed when the stray's topic id is unknown and no other replica has the records.
     package func useStray(named name: String) -> EventLoopFuture<Void> {
         guard let (disk, stray) = disks.stray(named: name) else {
-            return refusal(.resourceNotFound, "there is no log '\(name)' that was set aside")
+            return refusal(.resourceNotFound, "there is no stray log '\(name)'")
         }
         let folder = stray.folder
         guard let replica = replica(topic: folder.topic, partition: folder.partition) else {
@@ -34,11 +33,11 @@ extension ReplicaManager {
                     try disks.replace(empty, in: folder, by: stray, of: replica.id.topic, on: disk)
                 } catch {
                     logger.error(
-                        "can't use a log that was set aside",
+                        "failed to restore a stray log",
                         metadata: ["path": "\(name)", "error": "\(error)"])
                 }
                 openings.end()
-                // If the other log could not be put in its place, the old one is opened again.
+                // If the replacement failed, this reopens the old log.
                 controlLoop.execute { self.open(replica) }
             }
         }
@@ -50,10 +49,10 @@ extension ReplicaManager {
 }
 
 extension Replica {
-    /// Lets go of the log if it is damaged and has no records at all.
+    /// Releases the log if it is corrupt and empty.
     fileprivate func giveUpEmptyLog() -> OpenedLog? {
         guard repair.corruptLog?.opened.log.byteCount == 0 else { return nil }
-        // What was known of this log says nothing about the one that replaces it.
+        // The state of this log does not apply to its replacement.
         reopener.forgetAbandonedLog()
         return repair.takeCorruptLog()?.opened
     }
@@ -79,8 +78,7 @@ extension ReplicaDisks {
         return nil
     }
 
-    /// Removes an empty log, and lets one that was set aside belong to the topic, so that it is the next
-    /// that is opened.
+    /// Deletes an empty log and assigns a stray log to the topic, so that the stray is opened next.
     fileprivate func replace(
         _ empty: OpenedLog, in folder: PartitionFolder, by stray: StrayLog, of topicID: TopicID,
         on disk: ReplicaDisk

@@ -11,12 +11,12 @@ import Replication
 package import Storage
 import Synchronization
 
-/// All replicas of this broker: finds them for services, and keeps them as the metadata says.
+/// Creates, updates and removes this broker's replicas as the metadata changes, and looks them up for services.
 ///
-/// `replica` and `registerReplicaService` may be called from any thread; all else belongs to the control
-/// loop. A replica that the metadata assigns here exists at once and serves when its log is open.
+/// Lookups are thread-safe; everything else runs on the control loop. An assigned replica exists immediately, and
+/// serves once its log is open.
 package final class ReplicaManager: @unchecked Sendable {
-    // Sendable: what is not constant is touched on `controlLoop` only, or guarded by `index`.
+    // Sendable: mutable state is confined to `controlLoop`, or guarded by `index`.
 
     package let options: Options
     package let controlLoop: any EventLoop
@@ -34,28 +34,28 @@ package final class ReplicaManager: @unchecked Sendable {
         var byName: [String: [Int32: Replica]] = [:]
     }
 
-    // A lock, because every connection's loop looks replicas up; held for the look-up only.
+    // Locked, because every connection's event loop looks up replicas.
     private let index: IndexBox
 
     // Control loop only.
-    /// What is known of topics, and so of the logs on this broker's disks.
+    /// The metadata that decides whether unused logs are deleted.
     private var fates: LogFates
-    /// Whether the metadata may be older than what this broker went by when it last ran; see `LogFates`.
+    /// Whether the metadata may be older than in this broker's previous run; see `LogDispositions`.
     private(set) var mayMetadataBeOlder = false
-    /// Called when all that follows from metadata that may be older is done, and the controller knows.
+    /// Called once when `isReady` becomes true.
     package var onReady: (() -> Void)?
     var startup = Startup.new
-    /// Those of the first image that this broker has to open before it serves; see `PartitionAssignment.isAwaited`.
+    /// The partitions whose logs must open before the broker serves; see `PartitionAssignment.isAwaited`.
     var awaitedOpenings: Set<TopicPartition> = []
-    /// What was assigned here when this broker registered; see `LogAbsence`.
+    /// The partitions that were assigned here at registration; see `LogAbsence`.
     var assignedBefore: Set<TopicPartition> = []
     var wasReady = false
     private var settings: BrokerSettings
-    /// Which partition a folder belongs to, until it is deleted.
+    /// The partition that occupies each folder, until the folder is deleted.
     var folders: [PartitionFolder: TopicPartition] = [:]
-    /// Replicas whose folder has the name of a deleted topic's folder, which is still there.
+    /// The replicas that wait for the removal of a deleted topic's folder with the same name.
     var waitingForFolder: [PartitionFolder: Replica] = [:]
-    /// By topic, who follows its partitions inside this broker.
+    /// The factories of partition listeners, by topic.
     private var followers: [String: [MakePartitionListener]] = [:]
     var checkpointTimer: RepeatedTask?
     var retentionTimer: RepeatedTask?
@@ -75,17 +75,13 @@ package final class ReplicaManager: @unchecked Sendable {
     /// The broker epoch, which fetches and proposals carry; set with each registration.
     private final class BrokerEpochBox: Sendable {
         let value = Mutex(BrokerEpoch.none)
-        /// Whether it says that log directories are gone.
+        /// Whether the registration response reported lost log directories.
         let hasLostDirectories = Mutex(false)
     }
 
     /// Opens the log directories.
     ///
-    /// - Throws: `LogError` when a directory is another's, in use, or can't be used at all.
-    /// - Parameters:
-    ///   - connectToLeader: opens the way to a broker that leads partitions.
-    ///   - alterPartition: takes a request to the active controller.
-    ///   - reportReplicas: takes another kind there.
+    /// - Throws: `LogError` if a directory belongs to another node, is locked, or is unusable.
     package init(
         options: Options, fileSystem: any FileSystem = .local, eventLoops: [any EventLoop],
         controlLoop: any EventLoop, connectToLeader: @escaping ConnectToLeader,
@@ -160,7 +156,6 @@ package final class ReplicaManager: @unchecked Sendable {
 
     // MARK: Any thread
 
-    /// The replica that this broker hosts; `nil` for none.
     package func replica(topic: String, partition: Int32) -> Replica? {
         index.value.withLock { $0.byName[topic]?[partition] }
     }
@@ -169,7 +164,7 @@ package final class ReplicaManager: @unchecked Sendable {
         index.value.withLock { $0.byID[id] }
     }
 
-    /// The epoch of the newest registration, for fetches and proposals.
+    /// Records the broker epoch of the newest registration.
     package func registered(epoch: BrokerEpoch, hasLostDirectories: Bool = false) {
         brokerEpochBox.value.withLock { $0 = epoch }
         brokerEpochBox.hasLostDirectories.withLock { $0 = hasLostDirectories }
@@ -181,12 +176,12 @@ package final class ReplicaManager: @unchecked Sendable {
 
     package var allReplicas: [Replica] { index.value.withLock { Array($0.byID.values) } }
 
-    // MARK: Followers inside this broker
+    // MARK: Partition listeners
 
-    /// Makes the listener for one replica, on its event loop.
+    /// Creates the listener for one replica, on its event loop.
     package typealias MakePartitionListener = @Sendable (Replica) -> any PartitionListener
 
-    /// Lets a listener of its own follow each partition of `topic` that this broker has, now and later.
+    /// Attaches a listener to each current and future local replica of `topic`.
     package func follow(topic: String, _ makeListener: @escaping MakePartitionListener) {
         followers[topic, default: []].append(makeListener)
         let replicas = index.value.withLock { $0.byName[topic].map { Array($0.values) } ?? [] }
@@ -197,9 +192,9 @@ package final class ReplicaManager: @unchecked Sendable {
 
     // MARK: Metadata
 
-    /// Brings the replicas in line with the image.
+    /// Applies a metadata change to the replicas.
     ///
-    /// The first call must come with an image that is caught up: logs that it does not know are set aside.
+    /// The first image must be caught up, because logs that are not in it are quarantined.
     package func apply(image: MetadataImage, delta: MetadataDelta) {
         guard !isStopping else { return }
         learn(image, delta)
@@ -210,20 +205,19 @@ package final class ReplicaManager: @unchecked Sendable {
         }
     }
 
-    /// Nothing shows that the metadata continue what this broker went by when it last ran; before the first image.
+    /// Marks the metadata as possibly older than in this broker's previous run; call before the first image.
     package func doubtMetadata() {
         mayMetadataBeOlder = true
         fates.mayBeOlder = true
     }
 
-    /// All logs that are left belong to replicas that the metadata assign here: what takes these away from now on is
-    /// newer than they are.
+    /// Trusts removals again: all remaining logs are assigned here, so any later removal is newer than they are.
     func settleDoubt() {
         fates.mayBeOlder = false
         disks.know(fates)
     }
 
-    /// Keeps up what decides on logs that no replica uses.
+    /// Updates the metadata that decides whether unused logs are deleted.
     private func learn(_ image: MetadataImage, _ delta: MetadataDelta) {
         fates.image = image
         for name in delta.removedTopics.values {
@@ -267,7 +261,7 @@ package final class ReplicaManager: @unchecked Sendable {
             } else {
                 replica = create(id, topic: topic.name, settings: topic.settings, &work)
                 if folders[replica.folder] != nil {
-                    // The deleted topic of this name is still on its way out.
+                    // A deleted topic with the same name still occupies the folder.
                     waitingForFolder[replica.folder] = replica
                 } else if isUrgent {
                     created.urgent.append(replica)
@@ -280,12 +274,12 @@ package final class ReplicaManager: @unchecked Sendable {
             }
         }
         work.begin()
-        // Only now, so that no log comes to a replica before its shard knows it.
+        // Last, so that no log reaches a replica before its shard knows the replica.
         open(created.urgent, isUrgent: true)
         open(created.others, isUrgent: false)
     }
 
-    /// This broker's own settings; those of topics go to each replica.
+    /// Applies the broker's settings; topic settings go to each replica.
     private func settingsChanged(_ image: MetadataImage, _ work: inout ShardWork) {
         let new = BrokerSettings(image: image, node: options.node)
         guard new != settings else { return }
@@ -361,7 +355,7 @@ package final class ReplicaManager: @unchecked Sendable {
         guard !gone.isEmpty else { return }
         let shown = gone.prefix(10).map(\.name).joined(separator: ", ")
         logger.info(
-            "replicas are not this broker's any more",
+            "removing replicas that are no longer assigned to this broker",
             metadata: [
                 "count": "\(gone.count)",
                 "partitions": "\(gone.count > 10 ? shown + " ..." : shown)",
@@ -369,9 +363,9 @@ package final class ReplicaManager: @unchecked Sendable {
         for replica in gone { remove(replica) }
     }
 
-    // MARK: Coming and going
+    // MARK: Creating and removing replicas
 
-    /// Makes a replica, whose log the caller has to have opened.
+    /// Creates a replica; the caller must open its log.
     private func create(
         _ id: TopicPartition, topic: String, settings: ReplicaSettings, _ work: inout ShardWork
     ) -> Replica {
@@ -412,15 +406,15 @@ package final class ReplicaManager: @unchecked Sendable {
             case .unopened:
                 removeUnopened(replica)
             case .nothing:
-                // If a storage thread has the log, it is removed when it comes back. If the log was only
-                // waiting to be opened, it never is.
+                // A log that a storage thread holds is removed when it is returned. One that was only queued is never
+                // opened.
                 openings.end()
             }
         }
     }
 }
 
-/// What a newer image means for the replicas, by their event loops: each gets all of it at once.
+/// The updates that a new image causes, submitted as one task per event loop.
 private struct ShardWork {
     private var steps: [ObjectIdentifier: (shard: ReplicaShard, steps: [@Sendable () -> Void])] =
         [:]

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Counts the logs that are being opened or deleted, so that a stop can wait for them; any thread.
+/// Counts the logs that are being opened or deleted, so that shutdown can wait for them; thread-safe.
 final class ReplicaOpenings: Sendable {
     private struct State {
         var count = 0
@@ -8,12 +8,11 @@ final class ReplicaOpenings: Sendable {
         var waiter: CheckedContinuation<Void, Never>?
     }
 
-    // A lock, because logs are opened on several threads and handed to several loops.
     private let state = Mutex(State())
 
     var isStopping: Bool { state.withLock { $0.isStopping } }
 
-    /// Counts one more; `false` if the broker stops and no log is to be opened any more.
+    /// Counts a new operation, or returns `false` if the broker is stopping.
     func begin() -> Bool {
         state.withLock { state in
             guard !state.isStopping else { return false }
@@ -22,7 +21,7 @@ final class ReplicaOpenings: Sendable {
         }
     }
 
-    /// The log has an owner, or was closed or deleted.
+    /// Ends an operation, once the log has an owner or is closed or deleted.
     func end() {
         let waiter = state.withLock { state -> CheckedContinuation<Void, Never>? in
             state.count -= 1
@@ -33,12 +32,12 @@ final class ReplicaOpenings: Sendable {
         waiter?.resume()
     }
 
-    /// From here on `begin` refuses.
+    /// Makes all later calls of `begin` fail.
     func stop() {
         state.withLock { $0.isStopping = true }
     }
 
-    /// Returns once no log is being opened or deleted; `stop` has to be called before.
+    /// Waits until no operation is pending; call `stop` first.
     func ended() async {
         await withCheckedContinuation { continuation in
             let isIdle = state.withLock { state in

@@ -5,9 +5,7 @@ import NIOCore
 package import Replication
 import Synchronization
 
-/// Takes the leaders' ISR proposals to the active controller.
-///
-/// One request is under way at a time; the next one carries all proposals that were made meanwhile.
+/// Sends the leaders' ISR proposals to the active controller, batching them while a request is in flight.
 package final class ReplicaProposals: Sendable {
     /// `ControllerPeer.alterPartition`.
     package typealias Send =
@@ -27,7 +25,7 @@ package final class ReplicaProposals: Sendable {
     private let brokerEpoch: @Sendable () -> BrokerEpoch
     private let send: Send
     private let logger: Logger
-    // A lock, because replicas on any loop propose.
+    // Locked, because replicas on any event loop propose.
     private let state = Mutex(State())
 
     init(
@@ -69,7 +67,7 @@ package final class ReplicaProposals: Sendable {
     }
 
     private func send(_ batch: [Waiting]) async {
-        // One line for all: after a restart of a broker there are thousands.
+        // One log line per batch, because a broker restart causes thousands of proposals.
         logger.info(
             "proposing ISRs",
             metadata: [
@@ -86,7 +84,7 @@ package final class ReplicaProposals: Sendable {
         } catch {
             logger.info("ISR proposal failed", metadata: ["error": "\(error)"])
             outcomes = [:]
-            // Any other failure leaves it open whether the controller has accepted the proposals.
+            // P12: after any other failure the outcome is unknown, so the leader keeps the larger ISR.
             if let error = error as? Failure, error.isUnprocessed || error.isConnectionRefused {
                 rest = .refused
             }

@@ -4,12 +4,9 @@ import Logging
 import NIOCore
 package import NodeCore
 
-/// Tells the active controller which replicas can't be used, and which can again.
-///
-/// The newest report on each replica is kept and sent again, to whichever controller is active, until one has
-/// answered.
+/// Reports replica states to the active controller, resending the newest report on each until it is acknowledged.
 package final class ReplicaReports: @unchecked Sendable {
-    // Sendable: the constants are, and all else is touched on `eventLoop` only.
+    // Sendable: mutable state is confined to `eventLoop`.
 
     typealias State = ReplicaReport.State
     /// `ControllerPeer.reportReplicas`.
@@ -20,12 +17,12 @@ package final class ReplicaReports: @unchecked Sendable {
         var state: State
         /// The newest epoch of the log, if that is later than the metadata's.
         var logEpoch: LeaderEpoch?
-        /// Everything that the replica had is gone.
+        /// Whether the replica has lost its whole log.
         var isLost: Bool
         var logEnd: LogEnd?
-        /// Whether it only tells where the log ends, and takes the place of no other kind of report.
+        /// Whether this only offers the log end for an election, and replaces no other kind of report.
         var isOffer: Bool
-        /// Tells this report from an earlier one of the same replica.
+        /// Distinguishes this report from earlier ones on the same replica.
         var number: UInt64
     }
 
@@ -33,17 +30,17 @@ package final class ReplicaReports: @unchecked Sendable {
     private let eventLoop: any EventLoop
     private let brokerEpoch: @Sendable () -> BrokerEpoch
     private let send: Send
-    /// Called when a controller has taken the report that a replica is damaged.
+    /// Called when the controller has accepted the report of a corrupt replica.
     private let onDamageKnown: @Sendable (TopicPartition) -> Void
     private let logger: Logger
     private var words: [TopicPartition: Word] = [:]
     private var lastNumber: UInt64 = 0
     private var isSending = false
     private var isClosed = false
-    /// The last request failed; kept so that this is logged once.
+    /// Whether the last request failed, so that an outage is logged once.
     private var isUnheard = false
 
-    /// The most in one request.
+    /// The limit per request.
     private static let maxReplicas = 10_000
     private static let retryPause = TimeAmount.milliseconds(200)
 
@@ -61,21 +58,18 @@ package final class ReplicaReports: @unchecked Sendable {
         self.logger = logger
     }
 
-    /// Whether a controller has answered everything, or never will.
-    ///
-    /// Offers to lead do not count: they are repeated until this broker serves, so that there may always be one.
+    /// Whether no report is pending, ignoring offers, which are repeated until the broker serves.
     var isSettled: Bool {
         eventLoop.preconditionInEventLoop()
         return words.values.allSatisfy(\.isOffer)
     }
 
-    /// Has the controller told of the replica's state, in place of what was to be told before; any thread.
+    /// Queues a report on a replica, replacing the pending one; callable on any thread.
     ///
     /// - Parameters:
-    ///   - logEpoch: the newest epoch of the log, if that is later than the metadata's; told whatever else is
-    ///     reported later.
-    ///   - isLost: everything that the replica had is gone; told whatever else is reported later.
-    ///   - logEnd: where its log ends, if the controller has to know.
+    ///   - logEpoch: the log's newest epoch, if later than the metadata's; carried over to a replacing report.
+    ///   - isLost: whether the replica has lost its whole log; carried over likewise.
+    ///   - logEnd: the end of the log, if the controller needs it.
     func report(
         _ id: TopicPartition, _ state: State, logEpoch: LeaderEpoch? = nil, isLost: Bool = false,
         logEnd: LogEnd? = nil
@@ -91,7 +85,7 @@ package final class ReplicaReports: @unchecked Sendable {
         }
     }
 
-    /// The replica is not this broker's any more; any thread.
+    /// Drops the pending report on a removed replica; callable on any thread.
     func forget(_ id: TopicPartition) {
         eventLoop.execute { [self] in words[id] = nil }
     }
@@ -102,8 +96,7 @@ package final class ReplicaReports: @unchecked Sendable {
         words = [:]
     }
 
-    /// Sends in a later turn of the loop even without a pause, so that what is reported at the same time goes in
-    /// one request.
+    /// Schedules a request, always for a later tick, so that concurrent reports are batched.
     private func sendSoon(after pause: TimeAmount) {
         guard !isSending, !isClosed, !words.isEmpty else { return }
         isSending = true
@@ -139,16 +132,16 @@ package final class ReplicaReports: @unchecked Sendable {
     ) {
         switch result {
         case .success(let answers):
-            if isUnheard { logger.info("the active controller knows which replicas are offline") }
+            if isUnheard { logger.info("replica reports to the controller succeed again") }
             isUnheard = false
             take(answers, to: sent)
-            // Sends what was reported meanwhile, and what the controller left unanswered.
+            // Sends the reports that were queued meanwhile or omitted from the response.
             let isComplete = sent.keys.allSatisfy { words[$0]?.number != sent[$0] }
             sendSoon(after: isComplete ? .zero : Self.retryPause)
         case .failure(let error):
             if !isUnheard {
                 logger.warning(
-                    "can't tell the controller which replicas are offline, trying again",
+                    "failed to report replica states to the controller; retrying",
                     metadata: ["replicas": "\(words.count)", "error": "\(error)"])
             }
             isUnheard = true
@@ -166,9 +159,9 @@ package final class ReplicaReports: @unchecked Sendable {
                 if word.state == .damaged { onDamageKnown(answer.id) }
                 continue
             }
-            // The topic was deleted, most likely, and this broker will hear of it.
+            // Most likely the topic was deleted, which the metadata will show.
             logger.info(
-                "the controller does not take a replica's report",
+                "the controller rejected a replica report",
                 metadata: ["partition": "\(answer.id)", "error": "\(refusal.name)"])
         }
     }

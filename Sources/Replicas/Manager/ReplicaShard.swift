@@ -9,10 +9,9 @@ import Replication
 import Storage
 import Synchronization
 
-/// The replicas of one data event loop, and what they share: what is known of brokers, the timer, and the way
-/// back for flush results.
+/// The replicas of one data event loop, with their shared broker statuses, timer and flush queue.
 package final class ReplicaShard: @unchecked Sendable {
-    // Sendable: but for `flushed` and `stalls`, which have their own locks, everything is touched on `eventLoop` only.
+    // Sendable: `flushed` and `stalls` are locked; everything else is confined to `eventLoop`.
 
     private struct FlushResult: Sendable {
         var replica: Replica
@@ -23,7 +22,7 @@ package final class ReplicaShard: @unchecked Sendable {
     struct FollowerReads: Hashable {
         var follower: NodeID
         var disk: ObjectIdentifier
-        /// Whether they are for replicas that are being added, which hold up no others.
+        /// Whether the reads are for adding replicas, which must not delay other reads.
         var areCopies: Bool
 
         init(_ read: FollowerRead) {
@@ -33,7 +32,7 @@ package final class ReplicaShard: @unchecked Sendable {
         }
     }
 
-    /// What the log tells of a partition that is led here from now on.
+    /// A new leadership, for logging.
     struct Leadership {
         var partition: String
         var epoch: LeaderEpoch
@@ -44,40 +43,38 @@ package final class ReplicaShard: @unchecked Sendable {
     package private(set) var replicas: [TopicPartition: Replica] = [:]
     private(set) var brokers: [NodeID: BrokerStatus] = [:]
     private(set) var addresses: [NodeID: Endpoint] = [:]
-    /// How long a follower may lag.
     private(set) var maxReplicaLag: Duration
-    /// How long a write may wait for a few followers alone.
+    /// How long a write may wait for a minority of the ISR (P23).
     private(set) var maxWriteWait: Duration
-    /// How many reads there are for each follower from each disk; counted apart, so that a disk that hangs
-    /// does not hold up reads from others.
+    /// The running reads per follower and disk, counted separately so that a hung disk does not block other disks.
     private var followerReads: [FollowerReads: Int] = [:]
-    /// The partitions that wait until there may be another read for their follower, in their order.
+    /// The partitions that wait for a read slot, in order.
     private(set) var awaitingRead: [FollowerReads: Deque<FollowedPartition>] = [:]
     private var timer: RepeatedTask?
-    /// The replicas that wait for time to pass: usually a few of thousands.
+    /// The replicas with a near deadline, usually a few out of thousands.
     private var awake: [Replica] = []
-    /// Those that wait for a time that is far away: there may be thousands, for as long as a follower may lag.
+    /// The replicas with a distant deadline, such as the maximum follower lag; there may be thousands.
     private var dozing: [Replica] = []
-    /// Those that clients write to or read from, or did so lately.
+    /// The replicas with recent client traffic.
     private var busy: [Replica] = []
     private var ticks = 0
     private var newLeaderships: [Leadership] = []
     package let waitingFetches = WaitingFetches()
-    /// What clients do with the topics here, for metrics.
+    /// The client traffic by topic, for metrics.
     package let traffics: TopicTraffics
-    /// How long clients have lately waited for the acknowledgement of what they wrote.
+    /// The recent produce latencies, for the adaptive replication throttle.
     var writeWaits = DurationHistogram.writeLatencies
-    /// Those whose logs are flushed at the end of this turn of the loop.
+    /// The replicas to flush at the end of this event loop tick.
     private var unflushed: [Replica] = []
     private var stallDetector = StallDetector()
-    /// What the last `detectStalls` found, each in a sentence; a lock, so that it can be read while the loop is busy.
+    /// The findings of the last `detectStalls`; locked, so that they can be read while the loop is busy.
     let stalls = Mutex<[String]>([])
-    // A lock, because flusher threads report here: many results cross over in one hop.
+    // Locked, because flusher threads append here, so that many results reach the loop in one task.
     private let flushed = Mutex<[FlushResult]>([])
 
-    /// How often deadlines of clients and of followers are looked at.
+    /// The interval at which client and follower deadlines are checked.
     private static let tickInterval = TimeAmount.milliseconds(20)
-    /// After so many ticks those that doze are looked at; what is due earlier than `nearby` does not doze.
+    /// Deferred replicas are checked once in this many ticks; a deadline within `deferralHorizon` is never deferred.
     private static let ticksOfDoze = 25
     private static let nearby = Duration.seconds(1)
 
@@ -121,7 +118,7 @@ package final class ReplicaShard: @unchecked Sendable {
         for replica in replicas { replica.timer.endDeferral() }
     }
 
-    /// Has `replica` tick until nothing there waits for time any more; see `ReplicaTimer.arm`.
+    /// Checks the replica's deadlines on every tick until it has none; see `ReplicaTimer.arm`.
     func tick(_ replica: Replica) {
         eventLoop.preconditionInEventLoop()
         awake.append(replica)
@@ -137,10 +134,9 @@ package final class ReplicaShard: @unchecked Sendable {
         replicas = [:]
     }
 
-    /// Writes down which partitions are led here from now on: a line for each of the first ten of one turn of the loop,
-    /// and one that counts the others.
+    /// Logs a new leadership: one line each for the first ten in a tick, and a count of the rest.
     func began(_ leadership: Leadership, _ logger: Logger) {
-        // The controller tells of new partitions.
+        // The controller logs new partitions.
         guard leadership.epoch > 0 else { return }
         newLeaderships.append(leadership)
         guard newLeaderships.count == 1 else { return }
@@ -161,7 +157,7 @@ package final class ReplicaShard: @unchecked Sendable {
         }
     }
 
-    /// Lets every leader here remove what its topic keeps no longer.
+    /// Enforces retention on every leader of this shard.
     ///
     /// - Parameter wallClock: milliseconds since 1970.
     func retain(wallClock: Int64) {
@@ -169,15 +165,15 @@ package final class ReplicaShard: @unchecked Sendable {
         for replica in replicas.values { replica.retention.enforce(wallClock: wallClock) }
     }
 
-    /// Has the traffic of `replica` looked at until there is none any more.
+    /// Includes the replica in load reports until it is idle.
     func watchTraffic(of replica: Replica) {
         eventLoop.preconditionInEventLoop()
         busy.append(replica)
     }
 
-    /// The loads that differ noticeably from what was told last; see `ReplicaTraffic.takeLoad`.
+    /// Returns the loads that differ significantly from the last report; see `ReplicaTraffic.takeLoad`.
     ///
-    /// - Parameter ofAll: also replicas are looked at that have no traffic.
+    /// - Parameter ofAll: whether to include idle replicas.
     package func takeLoads(
         isComplete: Bool, ofAll: Bool, atLeast gap: Duration
     ) -> [LoadReport.Partition] {
@@ -193,11 +189,11 @@ package final class ReplicaShard: @unchecked Sendable {
         return loads
     }
 
-    /// What is to be noted of the logs here: those whose high watermark or durable end has moved.
+    /// Returns the checkpoints of the logs whose high watermark or durable end has moved.
     func takeCheckpoints() -> [(disk: ReplicaDisk, logs: [String: LogCheckpoint])] {
         eventLoop.preconditionInEventLoop()
         var byDisk: [ObjectIdentifier: (disk: ReplicaDisk, logs: [String: LogCheckpoint])] = [:]
-        // Some at a time: after the death of a broker thousands of logs have a new epoch.
+        // Limited per call, because a broker failure gives thousands of logs a new epoch.
         var epochFiles = 100
         for replica in replicas.values {
             if epochFiles > 0, replica.inService?.log.askForEpochFile() == true {
@@ -211,7 +207,7 @@ package final class ReplicaShard: @unchecked Sendable {
         return Array(byDisk.values)
     }
 
-    /// Looks for partitions that make no progress.
+    /// Detects partitions that make no progress.
     ///
     /// - Parameter transactionTimeout: the longest that a transaction may stay open.
     func detectStalls(transactionTimeout: Duration) {
@@ -223,7 +219,7 @@ package final class ReplicaShard: @unchecked Sendable {
         stalls.withLock { $0 = findings }
     }
 
-    /// Ends all service here; the logs are the caller's to close.
+    /// Closes all replicas, and returns their logs for the caller to close.
     func closeAll() -> [(opened: OpenedLog, highWatermark: Offset)] {
         eventLoop.preconditionInEventLoop()
         let logs = replicas.values.compactMap {
@@ -264,7 +260,7 @@ package final class ReplicaShard: @unchecked Sendable {
         for replica in replicas.values { replica.standingChanged() }
     }
 
-    /// Whether there may be this one, too; `end` ends it.
+    /// Takes a read slot if one is free; `end` releases it.
     func begin(_ read: FollowerRead) -> Bool {
         eventLoop.preconditionInEventLoop()
         let count = followerReads[FollowerReads(read), default: 0]
@@ -281,7 +277,7 @@ package final class ReplicaShard: @unchecked Sendable {
         wakeFollowerReads()
     }
 
-    /// Has `partition` looked at again when there may be another read like `read`.
+    /// Queues `partition` until a slot for `read` is free.
     func awaitTurn(of read: FollowerRead, for partition: FollowedPartition) {
         eventLoop.preconditionInEventLoop()
         guard !partition.isAwaitingRead else { return }
@@ -289,7 +285,7 @@ package final class ReplicaShard: @unchecked Sendable {
         awaitingRead[FollowerReads(read), default: []].append(partition)
     }
 
-    /// Forgets the partitions of a stream that is over: as long as a disk hangs, nobody else would.
+    /// Dequeues the partitions of a closed stream, which would otherwise stay queued while a disk hangs.
     func endWaiting(for feed: FollowerFeed) {
         eventLoop.preconditionInEventLoop()
         for (key, waiting) in awaitingRead where key.follower == feed.stream.follower {
@@ -298,9 +294,9 @@ package final class ReplicaShard: @unchecked Sendable {
         }
     }
 
-    /// Lets the next of those that wait look, wherever there may be another read.
+    /// Wakes the next queued partition wherever a read slot is free.
     ///
-    /// Called also after they have looked, since one of them may not have needed the disk any more.
+    /// Also called after a woken partition has run, because it may not have needed its slot.
     func wakeFollowerReads() {
         guard !awaitingRead.isEmpty else { return }
         for (key, var waiting) in awaitingRead
@@ -315,14 +311,14 @@ package final class ReplicaShard: @unchecked Sendable {
         }
     }
 
-    /// Has `ReplicaFlusher.takeScheduled` called at the end of this turn of the loop.
+    /// Schedules `ReplicaFlusher.takeScheduled` for the end of this event loop tick.
     func flushSoon(_ replica: Replica) {
         eventLoop.preconditionInEventLoop()
         unflushed.append(replica)
         if unflushed.count == 1 { eventLoop.execute { self.flushDue() } }
     }
 
-    /// Hands all flushes that are due to the log directories' flushers, and their results back to the replicas.
+    /// Submits the scheduled flushes to the flushers of their log directories.
     private func flushDue() {
         let replicas = unflushed
         unflushed = []
@@ -341,7 +337,7 @@ package final class ReplicaShard: @unchecked Sendable {
         for (flusher, tickets) in flushes { flusher.submit(tickets) }
     }
 
-    /// On a thread of a flusher.
+    /// Queues a flush result for the event loop; called on a flusher thread.
     private func note(_ result: FlushResult) {
         let isFirst = flushed.withLock { results in
             results.append(result)
@@ -357,7 +353,7 @@ package final class ReplicaShard: @unchecked Sendable {
             return results
         }
         for flush in results { flush.replica.flusher.completed(flush.ticket, flush.result) }
-        // What was appended meanwhile need not wait for another turn.
+        // Records that were appended meanwhile need not wait for another tick.
         flushDue()
     }
 }

@@ -17,7 +17,7 @@ package final class StateLimits: Sendable {
     /// The participants and offsets of open transactions.
     package let openTransactions: StateQuota
     let activeProducers: StateQuota
-    /// The producers that the logs of all replicas know, idle or not.
+    /// The number of producer entries in all replicas' logs, including idle ones.
     let knownProducers = Atomic<Int>(0)
     /// Whether the metadata level allows coordinators to store owners.
     package let storesOwners = Atomic<Bool>(false)
@@ -42,7 +42,7 @@ package final class StateLimits: Sendable {
         update(MetadataImage())
     }
 
-    /// Follows the metadata level, and the configs of the cluster and of this broker.
+    /// Applies the metadata level and the dynamic configuration.
     func update(_ image: MetadataImage) {
         storesOwners.store(image.featureLevel >= MetadataFeatures.owners, ordering: .relaxed)
         let settings = image.settings(of: .broker(node.nodeID), node: node)
@@ -58,7 +58,7 @@ package final class StateLimits: Sendable {
         activeProducers.update(limit(settings.producerStateMaxBytes))
     }
 
-    /// Whether replicas are to forget idle producers before they expire.
+    /// Whether replicas must evict idle producers before they expire.
     var hasTooManyProducers: Bool {
         knownProducers.load(ordering: .relaxed) * ActiveProducers.footprint
             > activeProducers.limit.bytes

@@ -1,28 +1,26 @@
 import Controller
 import Essentials
 
-/// Counts what clients do with one replica, and gives averages of about the last minute.
+/// Measures the client traffic of one replica as moving averages over about a minute, or since the traffic began.
 ///
-/// The averages are right soon after the traffic begins: they are of the time since then, as long as that is shorter.
-///
-/// It is an object, so that a replica without traffic has no room for it.
+/// It is a class, so that an idle replica spends no memory on it.
 final class TrafficMeter {
     private typealias Traffic = SIMD4<Double>
 
     private static let window = 60.0
-    /// A replica that has been silent for longer counts as idle.
+    /// A replica without traffic for this long is idle.
     private static let memory = Duration.seconds(300)
 
-    /// Bytes written, bytes read and requests since the last look.
+    /// Bytes written, bytes read and requests since the last sample.
     private var counted = Traffic.zero
     private var lastLook: MonotonicTime
     private var lastTraffic: MonotonicTime
     private var average = Traffic.zero
-    /// How much of `average` has been measured: from 0 to 1.
+    /// The fraction of `average` that is backed by samples, from 0 to 1.
     private var weight = 0.0
     private let topic: TopicTraffic?
 
-    /// - Parameter topic: where the same is counted for metrics.
+    /// - Parameter topic: the topic's metrics, which count the same traffic.
     init(now: MonotonicTime, topic: TopicTraffic? = nil) {
         self.topic = topic
         lastLook = now
@@ -37,7 +35,7 @@ final class TrafficMeter {
 
     func isIdle(now: MonotonicTime) -> Bool { now - lastTraffic > Self.memory }
 
-    /// Takes what was counted into the averages, unless the last time was only a moment ago.
+    /// Adds the counts to the averages, unless the last sample is more recent than `gap`.
     func look(now: MonotonicTime, atLeast gap: Duration) {
         guard now - lastLook >= gap, now > lastLook else { return }
         let seconds = Double((now - lastLook).nanoseconds) / 1e9
@@ -48,7 +46,7 @@ final class TrafficMeter {
         lastLook = now
     }
 
-    /// The averages, a second; `nil` before the first look.
+    /// The averages per second; `nil` before the first sample.
     var rates: PartitionLoad? {
         guard weight > 0 else { return nil }
         let rates = average / weight

@@ -1,32 +1,30 @@
 import Essentials
 
-/// How fast a broker copies logs for replicas that are being added, if nobody has set that: as fast as clients of the
-/// broker don't feel.
+/// The replication throttle rate when none is configured: the highest that does not raise produce latency.
 ///
-/// It is told each second, or few seconds, how long clients waited for the acknowledgement of what they wrote.
-/// - While nothing is copied it learns what is *usual*.
-/// - As long as clients wait about as usual, the rate rises by an eighth.
-/// - When they wait clearly longer, it falls by two fifths, and no further than to the *least* rate. There it learns
-///   anew what is usual: other things than copying may have changed that.
-/// - Where clients write so fast to what is copied that copying would not come to its end, it rises all the same.
+/// It is updated every few seconds with the observed produce latency:
+/// - While nothing is replicated, it learns the baseline latency.
+/// - While the latency stays near the baseline, the rate rises by an eighth.
+/// - When the latency is clearly higher, the rate falls by two fifths, down to `minRate`. There the baseline is learned
+///   again, because the cause may be something else.
+/// - If producers write so fast that the new replicas would never catch up, the rate rises regardless.
 struct CopyPace: Equatable, Sendable {
     static let least = 2 << 20
-    /// The rate at which copying begins.
     static let first = 8 << 20
     private static let step = 1 << 20
 
-    /// What happened since the last time.
+    /// The measurements since the previous update.
     struct Report {
-        /// Bytes copied a second.
+        /// Replicated bytes per second.
         var copied: Int
-        /// Whether clients wrote more than half as fast as was copied.
+        /// Whether producers wrote more than half as much as was replicated.
         var isOutrun = false
-        /// What 99 of 100 writes took at most; `nil` if there were none.
+        /// The 99th percentile of the produce latency; `nil` if there were no writes.
         var wait: Duration?
     }
 
     private(set) var bytesPerSecond = first
-    /// How long clients wait when nothing is copied; `nil` if that is not known yet.
+    /// The produce latency without throttled replication; `nil` until it is known.
     private(set) var usualWait: Duration?
 
     mutating func note(_ report: Report) {
@@ -54,7 +52,7 @@ struct CopyPace: Equatable, Sendable {
         usualWait = usualWait.map { ($0 * 3 + wait) / 4 } ?? wait
     }
 
-    /// Not far above what is copied: something else may hold it back, and the rate has to be near when it is to fall.
+    /// Raises the rate to at most twice the throughput, so that a later decrease takes effect quickly.
     private mutating func rise(by bytes: Int, _ report: Report) {
         let most = max(Self.first, 2 * report.copied)
         bytesPerSecond = max(bytesPerSecond, min(bytesPerSecond + max(bytes, Self.step), most))

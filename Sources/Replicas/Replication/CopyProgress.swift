@@ -1,15 +1,14 @@
 import Essentials
 
-/// Where the copy of a log was when it asked, and where the leader's log ended when it answered.
+/// The fetch offset of an adding replica, and the leader's log end offset in the response.
 struct CopyProgress {
     let offset: Offset
     let end: Offset
 
-    /// Whether clients have written more than half as much since `earlier` as was copied, so that it may never come to
-    /// the end.
+    /// Returns whether the leader's log grew by more than half of what was fetched since `earlier`.
     func isOutrun(since earlier: CopyProgress?) -> Bool {
         guard let earlier, offset > earlier.offset else { return false }
-        // The leader may tell any end.
+        // Wrapping arithmetic, because the leader's end offset is untrusted.
         return end.rawValue &- earlier.end.rawValue > (offset - earlier.offset) / 2
     }
 }

@@ -1,33 +1,33 @@
 import Essentials
 import Synchronization
 
-/// How fast a broker copies logs for replicas that are being added; all others are never held back.
+/// A broker's follower and leader throttles, which apply only to adding replicas (P22).
 ///
-/// Either way has the rate that is set for it, or else the one of `CopyPace`.
+/// Each uses its configured rate, or else the `AdaptiveThrottleRate`.
 final class CopySpeed: Sendable {
     private struct State {
         var limits: (toHere: Int64?, fromHere: Int64?) = (nil, nil)
         var pace = CopyPace()
-        /// How long clients' writes have taken since the pace was last told.
+        /// The produce latencies since the last rate update.
         var waits = DurationHistogram.writeLatencies
         var seconds = 0
-        /// What both throttles had counted then.
+        /// The totals of both throttles at the last rate update.
         var counted = [CopyThrottle.Count(), CopyThrottle.Count()]
     }
 
-    /// What this broker copies from leaders.
+    /// Throttles this broker's fetches from leaders.
     let toHere = CopyThrottle()
-    /// What others copy from this broker.
+    /// Throttles other brokers' fetches from this one.
     let fromHere = CopyThrottle()
     private let state = Mutex(State())
 
-    /// So many writes tell how long clients wait; when there are fewer, those of so many seconds do.
+    /// The rate is updated after this many writes, or else after this many seconds.
     private static let enoughWrites = 100
     private static let enoughSeconds = 5
 
     init() { state.withLock { apply($0) } }
 
-    /// Sets the most bytes a second; `nil` to have clients come first.
+    /// Sets the rates in bytes per second; `nil` selects the adaptive rate.
     func limit(toHere: Int64?, fromHere: Int64?) {
         state.withLock { state in
             state.limits = (toHere, fromHere)
@@ -35,7 +35,7 @@ final class CopySpeed: Sendable {
         }
     }
 
-    /// Called each second with how long clients' writes have taken since.
+    /// Adapts the rate to the produce latencies of the last second; called once per second.
     func adapt(to waits: DurationHistogram) {
         state.withLock { state in
             state.waits += waits

@@ -1,39 +1,37 @@
 import Essentials
 import Synchronization
 
-/// Keeps what is copied for replicas that are being added below a rate, over all event loops of a broker.
+/// Limits the replication rate of adding replicas across all event loops of a broker.
 ///
-/// Whoever wants to copy takes a turn, which comes when all turns before it are paid for, at so many bytes a second.
-/// So nobody is left out, and nobody has to know beforehand how much there is: `settle` sets that right.
+/// Each fetch takes a reservation, which is due once all earlier ones are paid for at the rate, so no replica starves.
+/// The size of a fetch is not known in advance; `settle` corrects the estimate.
 final class CopyThrottle: Sendable {
     struct Turn: Sendable {
-        /// The bytes of all turns before this one.
+        /// The total bytes of all earlier reservations.
         fileprivate var start: Int64
-        /// The most that is to be copied, unless a batch is larger.
-        ///
-        /// What other replicas get may have to wait for so much.
+        /// The most to fetch, unless one batch is larger; bounds the delay for other replicas' data.
         let bytes: Int
     }
 
-    /// What was ever copied, in bytes.
+    /// The total bytes replicated.
     struct Count: Sendable {
         var copied: Int64 = 0
-        /// Of partitions to which clients write so fast that it may never come to its end.
+        /// The part for partitions whose producers outpace the replication.
         var outrun: Int64 = 0
     }
 
     private struct State {
         var bytesPerSecond = Int64.max
-        /// The bytes of all turns that there ever were.
+        /// The total bytes of all reservations.
         var taken: Int64 = 0
-        /// How much of that is paid for; a little more than all of it after a pause.
+        /// How much of that is paid for; slightly more than all of it after an idle period.
         var paid = 0.0
         var time = MonotonicTime.zero
         var count = Count()
 
         mutating func pay(until now: MonotonicTime) {
             let rate = Double(bytesPerSecond)
-            // Loops read the clock one after the other, and may get here in another order.
+            // Event loops may arrive here in a different order than they read the clock.
             if now > time {
                 paid += Double((now - time).nanoseconds) / 1e9 * rate
                 time = now
@@ -42,9 +40,9 @@ final class CopyThrottle: Sendable {
         }
     }
 
-    /// So many seconds of a pause count, so that the time that questions take does not lower the rate.
+    /// The seconds of idle time that are credited, so that round trips do not lower the rate.
     private static let credit = 0.1
-    /// Those who need no turn may copy much more than the rate for long: others wait for so many seconds of it at most.
+    /// Fetches without a reservation may exceed the rate, but delay the others by at most this many seconds.
     private static let debt = 5.0
     private static let leastBytes: Int64 = 64 << 10
     private static let mostBytes: Int64 = 512 << 10
@@ -69,7 +67,7 @@ final class CopyThrottle: Sendable {
         }
     }
 
-    /// How long it still takes until `turn` comes, if the rate stays as it is.
+    /// Returns the time until `reservation` is due at the current rate.
     func wait(for turn: Turn, now: MonotonicTime) -> Duration {
         state.withLock { state in
             state.pay(until: now)
@@ -80,7 +78,7 @@ final class CopyThrottle: Sendable {
         }
     }
 
-    /// Ends a turn, in which so much was copied; without one, others have to wait for what was copied.
+    /// Settles a reservation with the bytes actually fetched; without one, charges the bytes to later reservations.
     func settle(_ turn: Turn?, copied bytes: Int, isOutrun: Bool = false) {
         state.withLock { state in
             if let turn {

@@ -1,26 +1,26 @@
 import Essentials
 import NIOCore
 
-/// When the replicas of one fetcher that are being added may ask their leader for more.
+/// Schedules the fetches of one fetcher's adding replicas: a few at a time, within the replication throttle.
 ///
-/// A few of them copy at a time, and no faster than the broker is to copy. Used on the fetcher's loop only.
+/// Confined to the fetcher's event loop.
 final class CopyTurns {
     private var waves = CopyWaves()
     private let throttle: CopyThrottle
     private let eventLoop: any EventLoop
     private let ask: (TopicPartition) -> Void
-    /// Who has a place and wants to ask.
+    /// The replicas that hold a slot and are ready to fetch.
     private var next: [TopicPartition] = []
-    /// The turns of those, and of those that have asked.
+    /// The reservations of those replicas and of in-flight fetches.
     private var turns: [TopicPartition: CopyThrottle.Turn] = [:]
     private var progress: [TopicPartition: CopyProgress] = [:]
     private var timer: Scheduled<Void>?
 
-    /// The rate may change, and a leader fall silent, while somebody waits.
+    /// Bounds the wait, because the rate may change or a fetch may time out meanwhile.
     private static let longestPause = Duration.milliseconds(250)
     private static let shortestPause = Duration.milliseconds(1)
 
-    /// - Parameter ask: called when it is a replica's turn.
+    /// - Parameter fetch: called when a replica may fetch.
     init(
         _ throttle: CopyThrottle, on eventLoop: any EventLoop,
         ask: @escaping (TopicPartition) -> Void
@@ -38,7 +38,7 @@ final class CopyTurns {
 
     func add(_ replica: TopicPartition) { waves.add(replica) }
 
-    /// - Returns: whether the replica wanted to ask, and was to wait.
+    /// - Returns: whether the replica was waiting to fetch.
     @discardableResult
     func remove(_ replica: TopicPartition) -> Bool {
         guard waves.contains(replica) else { return false }
@@ -49,7 +49,7 @@ final class CopyTurns {
         return wantedToAsk
     }
 
-    /// The replica can't go on now, and will want to again.
+    /// Releases the slot and reservation of a replica that will retry later.
     func failed(_ replica: TopicPartition) {
         guard waves.contains(replica) else { return }
         waves.rest(replica)
@@ -62,7 +62,7 @@ final class CopyTurns {
         look()
     }
 
-    /// The connection is lost, and with it every question.
+    /// Releases all slots and reservations after the connection was lost.
     func restAll() {
         waves.restAll()
         next = []
@@ -72,7 +72,7 @@ final class CopyTurns {
         timer = nil
     }
 
-    /// The replica has its answer, of so many bytes of records, to what it asked at `place`.
+    /// Records a fetch response with `bytes` of records.
     func received(
         _ replica: TopicPartition, bytes: Int, hasMore: Bool, at place: CopyProgress
     ) {
@@ -84,9 +84,9 @@ final class CopyTurns {
         look()
     }
 
-    /// The replica wants to ask, and does when it is its turn, which may be at once.
+    /// Queues a fetch for the replica, which may start immediately.
     ///
-    /// - Parameter hasBegun: whether it has some of the log already.
+    /// - Parameter hasStarted: whether the replica already has part of the log.
     func want(_ replica: TopicPartition, hasBegun: Bool) {
         if waves.want(replica, hasBegun: hasBegun), !next.contains(replica) {
             next.append(replica)
@@ -94,7 +94,7 @@ final class CopyTurns {
         look()
     }
 
-    /// Lets those ask whose turn it is.
+    /// Starts the fetches that are due, and sets the timer for the rest.
     private func look() {
         guard waves.isAnyWaiting || !next.isEmpty else { return }
         let now = self.now

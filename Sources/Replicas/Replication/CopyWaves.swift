@@ -1,34 +1,32 @@
 import DequeModule
 import Essentials
 
-/// Which of the replicas that are being added copy the logs of one leader now: a few at a time, so that each has
-/// soon come to its end.
+/// Limits how many adding replicas catch up from one leader at a time, so that each of them completes soon.
 ///
-/// A replica *rests* while it deals with an answer, or pauses. It *waits* once it wants more, and gets a *place*, with
-/// which it may ask again and again. Others get the place
-/// - when it has all that the leader has; from then on it *keeps up*, for which it needs none;
-/// - when something fails, or nothing comes for `patience`: then it rests, and goes on later;
-/// - when clients write so fast that it has come no closer to the end in a `term`: then it goes on after all others.
+/// A replica that wants to fetch waits for a slot, and keeps it across fetches. It releases the slot:
+/// - when it has caught up, after which it fetches without a slot;
+/// - after an error, or when no response arrives within `timeout`, in which case it resumes later;
+/// - when producers have outpaced it for a `period`, in which case it goes to the back of the queue.
 struct CopyWaves {
     static let places = 4
     static let patience = Duration.seconds(5)
     static let term = Duration.seconds(60)
-    /// So long a replica that had everything may be behind again without a place.
+    /// How long a caught-up replica may lag again without a slot.
     ///
-    /// Clients may wait for it by then, as its leader knows earlier than its own broker.
+    /// It may be in the ISR already, because its leader learns that before its own broker does.
     static let leeway = Duration.seconds(5)
 
     private var replicas: Set<TopicPartition> = []
     private var waiting: Set<TopicPartition> = []
-    /// Those that wait, in their order, and some that do no more.
+    /// The waiting replicas in order; may contain stale entries.
     private var line = Deque<TopicPartition>()
-    /// Who has a place, and since when the leader owes an answer; `distantFuture` while it owes none.
+    /// The slot holders, with the send time of the in-flight fetch, or `distantFuture` if there is none.
     private var placed: [TopicPartition: MonotonicTime] = [:]
-    /// Where those that have a place were when their present term began.
+    /// Each slot holder's progress at the start of its current period.
     private var terms: [TopicPartition: (start: MonotonicTime, place: CopyProgress)] = [:]
-    /// Who lost its place at the end of a term, and goes last.
+    /// The replicas that lost their slot at the end of a period, and queue last.
     private var outrun: Set<TopicPartition> = []
-    /// Who keeps up, and when it last had everything.
+    /// The caught-up replicas, with the time at which each last had the whole log.
     private var keepingUp: [TopicPartition: MonotonicTime] = [:]
 
     var isAnyWaiting: Bool { !waiting.isEmpty }
@@ -47,7 +45,7 @@ struct CopyWaves {
         rest(replica)
     }
 
-    /// Something failed, so that a pause follows.
+    /// Releases the replica's slot after an error.
     mutating func rest(_ replica: TopicPartition) {
         waiting.remove(replica)
         placed[replica] = nil
@@ -55,7 +53,7 @@ struct CopyWaves {
         keepingUp[replica] = nil
     }
 
-    /// The leader has to be asked anew, and by everybody.
+    /// Releases all slots, so that every replica must queue again.
     mutating func restAll() {
         waiting = []
         line = []
@@ -63,9 +61,9 @@ struct CopyWaves {
         terms = [:]
     }
 
-    /// A replica wants to ask; `true` if it may, else `begin` names it later.
+    /// Returns whether the replica may fetch now; otherwise queues it for `assignSlots`.
     ///
-    /// - Parameter hasBegun: whether it has some of the log: such a one goes first, unless it was outrun.
+    /// - Parameter hasStarted: whether it has part of the log, which gives it priority unless it was outpaced.
     mutating func want(_ replica: TopicPartition, hasBegun: Bool) -> Bool {
         guard placed[replica] == nil, keepingUp[replica] == nil else { return true }
         guard waiting.insert(replica).inserted else { return false }
@@ -74,7 +72,7 @@ struct CopyWaves {
         return false
     }
 
-    /// Gives the places that are free to those that wait, and returns who they are.
+    /// Assigns the free slots to waiting replicas, and returns those replicas.
     mutating func begin(now: MonotonicTime) -> [TopicPartition] {
         guard !waiting.isEmpty else { return [] }
         for (replica, time) in placed where time + Self.patience < now { placed[replica] = nil }
@@ -92,7 +90,7 @@ struct CopyWaves {
         if placed[replica] != nil { placed[replica] = now }
     }
 
-    /// The leader has answered with records, or that there are none, to what was asked at `place`.
+    /// Records a fetch response, which may be empty.
     mutating func received(
         _ replica: TopicPartition, hasMore: Bool, at place: CopyProgress? = nil, now: MonotonicTime
     ) {
@@ -112,7 +110,7 @@ struct CopyWaves {
         }
     }
 
-    /// Whether a term is over in which the replica came no closer to the end, or hardly.
+    /// Returns whether a period has ended in which the replica made little or no progress towards the log end.
     private mutating func isOutrun(
         _ replica: TopicPartition, at place: CopyProgress, now: MonotonicTime
     ) -> Bool {

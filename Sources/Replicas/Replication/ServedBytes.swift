@@ -1,9 +1,9 @@
 package import Essentials
 import Synchronization
 
-/// How many bytes of records clients read from this broker a second, over the last seconds.
+/// A moving average of the bytes per second that clients read from this broker.
 ///
-/// Followers tell it their leaders, who spread readers by that: see `ReplicaSelection`.
+/// Followers report it to their leaders, which use it to spread consumers; see `ReplicaSelection`.
 package final class ServedBytes: Sendable {
     private struct State {
         var lookedAt: MonotonicTime
@@ -11,13 +11,13 @@ package final class ServedBytes: Sendable {
         var rate = 0.0
     }
 
-    // Atomic, because the loops of all partitions count.
+    // Atomic, because all data event loops add to it.
     private let total = Atomic<Int64>(0)
-    // A lock: whoever asks first after a second works out the rate.
+    // The first caller after each interval updates the rate.
     private let state: Mutex<State>
 
     private static let interval = Duration.seconds(1)
-    /// How much of the rate is what was measured last.
+    /// The weight of the newest sample.
     private static let weight = 0.3
 
     init(now: MonotonicTime = SystemClock.now) {
@@ -34,7 +34,7 @@ package final class ServedBytes: Sendable {
             guard time >= Self.interval else { return Int64(state.rate) }
             let counted = total.load(ordering: .relaxed)
             let newest = Double(counted &- state.countedBytes) / (Double(time.nanoseconds) / 1e9)
-            // After a long silence the old rate says nothing.
+            // After a long gap the old rate is meaningless.
             let weight = time > Self.interval * 5 ? 1 : Self.weight
             state.rate += weight * (newest - state.rate)
             state.lookedAt = now

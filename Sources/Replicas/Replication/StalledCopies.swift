@@ -1,11 +1,11 @@
 package import Essentials
 import Replication
 
-/// Notices brokers whose copies for a reassignment come no closer to this leader's log end.
+/// Detects brokers whose adding replicas make no progress towards this leader's log end.
 ///
-/// A broker copies a few partitions at a time, so it is stalled only if none of its copies makes progress.
+/// A broker catches up on a few partitions at a time, so it is stalled only if none of them makes progress.
 package struct StalledCopies {
-    /// The records that each copy lacks, by the broker that copies.
+    /// The lag of each adding replica in records, by broker.
     package typealias Lags = [NodeID: [TopicPartition: Int64]]
 
     private struct Follower {
@@ -19,12 +19,12 @@ package struct StalledCopies {
 
     package init() {}
 
-    /// - Parameter lags: of all copies that are under way.
+    /// - Parameter lags: the lags of all adding replicas.
     package mutating func update(_ lags: Lags, now: MonotonicTime) {
         followers = followers.filter { lags[$0.key] != nil }
         for (id, current) in lags {
             var follower = followers[id] ?? Follower(lowestLags: [:], lastProgress: now)
-            // A copy that is not listed any more has completed.
+            // A replica that is no longer listed has caught up.
             if follower.lowestLags.contains(where: { (current[$0.key] ?? 0) < $0.value }) {
                 follower.lastProgress = now
             }
@@ -34,7 +34,7 @@ package struct StalledCopies {
         }
     }
 
-    /// The stalled brokers by id, and what they copy.
+    /// Returns the stalled brokers, ordered by id, with their adding replicas.
     package func stalled(now: MonotonicTime) -> [(broker: NodeID, partitions: [TopicPartition])] {
         followers.filter { now - $0.value.lastProgress >= Self.timeout }
             .sorted { $0.key < $1.key }.map { ($0.key, $0.value.lowestLags.keys.sorted()) }
@@ -42,7 +42,7 @@ package struct StalledCopies {
 }
 
 extension ReplicaShard {
-    /// The lags of the replicas that are being added to those of `partitions` that are led here.
+    /// Returns the lags of the adding replicas of those `partitions` that this shard leads.
     package func copyLags(of partitions: some Sequence<TopicPartition>) -> StalledCopies.Lags {
         var lags: StalledCopies.Lags = [:]
         for id in partitions {
