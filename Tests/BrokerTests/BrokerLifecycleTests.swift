@@ -12,12 +12,11 @@ import Testing
 @testable import Node
 @testable import NodeCore
 
-/// The broker's side of registration, heartbeats and controlled shutdown, against a controller that
-/// says what the test wants, on a clock that the test moves.
+/// Registration, heartbeats and controlled shutdown, against a fake controller and a manual clock.
 @Suite struct BrokerLifecycleTests {
     private static let session = Duration.seconds(3)
 
-    /// What was asked of the controller, and what it answers; one call at a time is open at most.
+    /// Records requests and completes them on demand; at most one is in flight.
     ///
     /// Sendable: used on the test's thread only.
     private final class FakeController: ControllerPeer, @unchecked Sendable {
@@ -74,22 +73,22 @@ import Testing
                         isFenced: fenced, isCaughtUp: true, shouldShutDown: shouldShutDown)))
         }
 
-        // What a broker's life does not depend on.
+        // Not used by the lifecycle.
 
         func alterPartition(
             _ request: AlterPartitionRequest
         ) async throws -> [TopicPartition: ISRProposalOutcome] {
-            throw Failure(.invalidRequest, "not asked here")
+            throw Failure(.invalidRequest, "unexpected request")
         }
 
         func reportReplicas(_ report: ReplicaReport) async throws -> [ReplicaReportAnswer] {
-            throw Failure(.invalidRequest, "not asked here")
+            throw Failure(.invalidRequest, "unexpected request")
         }
 
         func allocateProducerIDs(
             broker: NodeID, epoch: BrokerEpoch
         ) async throws -> Range<Int64> {
-            throw Failure(.invalidRequest, "not asked here")
+            throw Failure(.invalidRequest, "unexpected request")
         }
     }
 
@@ -148,7 +147,7 @@ import Testing
         loop.advanceTime(by: .milliseconds(milliseconds))
     }
 
-    /// A broker that has registered with epoch 10 and serves.
+    /// Registers the broker with epoch 10 and unfences it.
     private func serve() {
         register()
         controller.register(10)
@@ -179,7 +178,7 @@ import Testing
     }
 
     @Test(
-        "Registration is tried again after what may pass",
+        "Registration is retried after a transient error",
         arguments: [
             Failure(.notController, "try later"), Failure(.requestTimedOut, "lost"),
             Failure(status: .unavailable, "no connection", isUnprocessed: true),
@@ -199,7 +198,7 @@ import Testing
     }
 
     @Test(
-        "Registration ends with a refusal that stays",
+        "Registration fails after a permanent error",
         arguments: [ErrorCode.inconsistentClusterID, .unsupportedVersion, .invalidRequest])
     func refusalThatStays(_ code: ErrorCode) {
         register()
@@ -210,7 +209,7 @@ import Testing
         #expect(lifecycle.epoch == .none)
     }
 
-    @Test("C2: a broker ends when another live process holds its node id, but not at once")
+    @Test("C2: a broker eventually fails if another live process holds its node id")
     func duplicateNodeID() {
         register()
         var waited: Int64 = 0
@@ -237,7 +236,7 @@ import Testing
         register()
         lifecycle.stop()
         #expect(results.list == ["failed"])
-        // Whatever the controller still says, it is too late.
+        // A late response is ignored.
         controller.register(10)
         pass(10_000)
         #expect(results.list == ["failed"] && lifecycle.epoch == .none)
@@ -248,7 +247,7 @@ import Testing
 
     // MARK: Heartbeats
 
-    @Test("C4: the broker serves once the controller says so, after it told what it has applied")
+    @Test("C4: the broker reports its applied offset, and serves once it is unfenced")
     func untilUnfenced() {
         register()
         controller.register(10)
@@ -258,7 +257,7 @@ import Testing
         #expect(controller.heartbeats.last?.appliedOffset == 4)
         #expect(controller.heartbeats.last?.epoch == 10)
         controller.heartbeat(fenced: true)
-        // Fenced brokers ask more often.
+        // Fenced brokers send heartbeats more often.
         results.applied = 11
         pass(50)
         #expect(controller.heartbeats.last?.appliedOffset == 11)
@@ -275,13 +274,13 @@ import Testing
         #expect(controller.heartbeats.isEmpty)
         pass(1)
         #expect(controller.heartbeats.count == 1)
-        // The next one waits for this one, and then comes at once.
+        // The next heartbeat waits for this response, and then follows immediately.
         pass(700)
         #expect(controller.heartbeats.count == 1)
         controller.heartbeat(fenced: false)
         pass(0)
         #expect(controller.heartbeats.count == 2)
-        // One that was not heard is said again soon: another controller may lead by now.
+        // A failed heartbeat is retried quickly, because another controller may be active.
         controller.answer(Failure(status: .unavailable, "lost"))
         pass(49)
         #expect(controller.heartbeats.count == 2)
@@ -306,7 +305,7 @@ import Testing
         #expect(!lifecycle.isFenced)
     }
 
-    @Test("A broker that no controller answers for a session says for how long")
+    @Test("A broker reports its staleness after a session timeout without a response")
     func unconfirmedBroker() {
         #expect(lifecycle.standing.isFenced)
         serve()
@@ -316,7 +315,7 @@ import Testing
         pass(1)
         #expect(lifecycle.standing.unconfirmedTime == .seconds(3))
         #expect(!lifecycle.standing.isFenced)
-        // What counts is when the heartbeat left: the answer may have been long on its way.
+        // The send time counts, because the response may have been delayed.
         controller.heartbeat(fenced: false)
         #expect(lifecycle.standing.unconfirmedTime == .zero && !lifecycle.standing.isFenced)
         pass(0)
@@ -345,7 +344,7 @@ import Testing
         #expect(lifecycle.hasEnded)
     }
 
-    @Test("A broker that failed is silent, so that it is fenced")
+    @Test("A failed broker stops its heartbeats, so that it is fenced")
     func failedBrokerIsSilent() {
         register()
         controller.register(10)
@@ -362,7 +361,7 @@ import Testing
 
     // MARK: Other processes
 
-    @Test("A process that registers this node id later takes this one's place")
+    @Test("A later registration of the same node id supersedes this process")
     func laterProcessTakesOver() {
         serve()
         lifecycle.onFailure = { [results] in results.add(Result<Void, any Error>.failure($0)) }
@@ -401,7 +400,7 @@ import Testing
         #expect(results.list == [])
         controller.heartbeat(fenced: true, shouldShutDown: true)
         #expect(results.list == ["released: true"])
-        // A heartbeat would begin another session, which the next process had to wait out.
+        // A heartbeat would start another session, which would block the next process.
         pass(10_000)
         #expect(controller.heartbeats.count == 2)
         #expect(results.list == ["released: true"])

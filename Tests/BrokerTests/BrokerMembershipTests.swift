@@ -5,13 +5,13 @@ import Testing
 
 @testable import Node
 
-/// What holds in a broker's life whatever happens, and in whatever order.
+/// The invariants of `BrokerMembership` under arbitrary event sequences.
 @Suite struct BrokerMembershipTests {
     private static func event(
         _ generator: inout SeededGenerator, _ membership: BrokerMembership
     ) -> BrokerMembership.Event {
         let epoch = BrokerEpoch(Int64.random(in: 1...3, using: &generator))
-        let lost = Failure(status: .unavailable, "no answer")
+        let lost = Failure(status: .unavailable, "no response")
         return switch Int.random(in: 0..<24, using: &generator) {
         case 0, 1: .register
         case 2: .registrationAnswered(.failure(lost))
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test(
-        "One heartbeat at a time, none after the end, and no way back",
+        "At most one heartbeat is in flight, and the end is terminal",
         arguments: 0..<200 as Range<UInt64>)
     func randomLives(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
@@ -77,7 +77,7 @@ import Testing
         }
     }
 
-    @Test("An answer that comes after the end changes nothing")
+    @Test("A response after the end is ignored")
     func lateAnswer() {
         var membership = BrokerMembership(
             nodeID: 7, sessionTimeout: .seconds(3), heartbeatInterval: .milliseconds(500),

@@ -7,7 +7,7 @@ import Testing
 @testable import NodeCore
 @testable import Quorum
 
-/// The broker's copy of the metadata, fed by hand, where the test runs.
+/// The broker's metadata cache, fed with batches directly.
 @Suite struct BrokerMetadataTests {
     private struct Seen: Equatable {
         var offset: Offset
@@ -64,13 +64,13 @@ import Testing
         #expect(metadata.current.topic(named: "t1") != nil)
         #expect(box.seen.last?.offset == 1)
         #expect(box.seen.last?.delta.createdTopics == [TopicID(high: 0, low: 1)])
-        // What was handed out once does not come again.
+        // A change is published only once.
         box.highWatermark = 2
         commit([Self.topic(2).encoded()], at: 1)
         #expect(box.seen.last?.delta.createdTopics == [TopicID(high: 0, low: 2)])
     }
 
-    @Test("A burst of old records is one publication, with all that it changed")
+    @Test("A backlog of records is published once, with all its changes")
     func aBurstIsPublishedOnce() {
         subscribe()
         box.highWatermark = 30
@@ -103,7 +103,7 @@ import Testing
         wait(below: 3, "third")
         #expect(box.answers == ["nothing"])
         commit([Self.topic(1).encoded()], at: 0)
-        // Applied, but more is on its way: nobody can see it yet.
+        // Applied, but not published until the high watermark is reached.
         wait(below: 1, "late")
         #expect(box.answers == ["nothing"])
         commit([Self.topic(2).encoded()], at: 1)
@@ -123,7 +123,7 @@ import Testing
         #expect(box.answers == ["again"])
     }
 
-    @Test("R22: a record that can't be understood ends the copy, and its batch leaves no trace")
+    @Test("R22: an undecodable record stops the replay, and its batch is not applied")
     func recordThatCannotBeUnderstood() {
         subscribe()
         box.highWatermark = 1
@@ -136,7 +136,7 @@ import Testing
         #expect(metadata.current.nextOffset == 1)
         #expect(metadata.current.topic(named: "t2") == nil)
         #expect(box.seen.map(\.offset) == [0, 1])
-        // Nothing that comes after counts, nobody is told, and nobody waits for it.
+        // Later batches are ignored, subscribers are not called, and waiters fail immediately.
         commit([Self.topic(3).encoded()], at: 3)
         #expect(metadata.current.nextOffset == 1 && box.failures == 1)
         wait(below: 1, "after")
@@ -145,7 +145,7 @@ import Testing
         #expect(box.seen.map(\.offset) == [0, 1])
     }
 
-    @Test("A record of a kind that a later release brought ends the copy, too")
+    @Test("A record type of a later release stops the replay")
     func recordOfAnUnknownKind() {
         // Field 1000, with an empty message.
         box.highWatermark = 1
@@ -154,13 +154,13 @@ import Testing
         #expect(metadata.current.nextOffset == 0)
     }
 
-    @Test("A record that contradicts the image ends the copy, too")
+    @Test("A record that contradicts the image stops the replay")
     func recordThatDoesNotApply() {
         box.highWatermark = 2
         commit([Self.topic(1).encoded()], at: 0)
         commit([Self.topic(1).encoded()], at: 1)
         #expect(box.failures == 1)
-        // What was applied before and not published is not published any more.
+        // Records that were applied but not yet published are never published.
         #expect(metadata.current.nextOffset == 0)
     }
 

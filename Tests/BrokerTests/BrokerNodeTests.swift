@@ -17,7 +17,7 @@ import Testing
 
 @testable import Node
 
-/// Whole brokers with a whole controller, in this process.
+/// Complete brokers and a controller, run in this process.
 @Suite(.serialized) struct BrokerNodeTests {
     private static let clusterID = "c"
     private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -38,7 +38,7 @@ import Testing
         return directory
     }
 
-    /// A controller and a place for brokers' directories.
+    /// A controller's address, and the root of the brokers' directories.
     private struct Cluster {
         var root: String
         var controller: Endpoint
@@ -133,14 +133,14 @@ import Testing
             } catch let error as Failure
                 where [.leaderNotAvailable, .unknownTopicOrPartition].contains(error.code)
             {
-                // It is about to hear of the topic, and to lead it.
+                // The broker has not applied the topic's creation yet.
                 try await Task.sleep(for: .milliseconds(5))
             }
         }
     }
 
     @Test(
-        "A broker registers, serves, stops in order, and comes back as somebody else with its records",
+        "A broker registers, serves, shuts down cleanly, and restarts with a new epoch and its records",
         .timeLimit(.minutes(1)))
     func comesAndGoes() async throws {
         try await withController { cluster in
@@ -167,7 +167,7 @@ import Testing
     }
 
     @Test(
-        "C2: a second process under the id of a live broker is refused, and the first goes on",
+        "C2: a second process with the id of a live broker is rejected, and the first is undisturbed",
         .timeLimit(.minutes(1)))
     func duplicateNodeID() async throws {
         try await withController(session: .milliseconds(500)) { cluster in
@@ -192,7 +192,7 @@ import Testing
     }
 
     @Test(
-        "With auto.create.topics.enable=false a topic that a client of Kafka asks for is not made",
+        "With auto.create.topics.enable=false a Kafka metadata request creates no topic",
         .timeLimit(.minutes(10)))
     func noAutomaticTopics() async throws {
         try await withController(session: .seconds(600)) { cluster in
@@ -204,7 +204,7 @@ import Testing
                 topics: [.init(name: "t")], allowAutoTopicCreation: true)
             try await KafkaTestClient.with(port: port) { client in
                 var answer = try await client.ask(Kafka.Metadata.self, request)
-                // A broker that believes itself fenced does not say that a topic is unknown.
+                // A broker that considers itself fenced does not report a topic as unknown.
                 while answer.topics.first?.error == .leaderNotAvailable {
                     try await Task.sleep(for: .milliseconds(5))
                     answer = try await client.ask(Kafka.Metadata.self, request)
@@ -246,7 +246,7 @@ import Testing
         }
     }
 
-    @Test("A broker that is stopped before any controller answers stops", .timeLimit(.minutes(1)))
+    @Test("A broker can be stopped before any controller responds", .timeLimit(.minutes(1)))
     func stopWithoutController() async throws {
         let root = NSTemporaryDirectory() + "broker-nodes-\(UniqueID.random())"
         defer { try? FileManager.default.removeItem(atPath: root) }

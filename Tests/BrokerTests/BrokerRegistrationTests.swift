@@ -32,7 +32,7 @@ import Testing
         return configuration
     }
 
-    @Test("A broker registers every one of its log directories, its rack and where it is reached")
+    @Test("A broker registers all its log directories, its rack and its address")
     func everyDirectoryIsRegistered() throws {
         try withDirectories(3) { paths, ids in
             let directories = RegisteredDirectories(online: [ids[2], ids[0]], offline: [ids[1]])
@@ -74,7 +74,7 @@ import Testing
             try MetaProperties(clusterID: "c", nodeID: 8, directoryID: .random())
                 .write(to: paths[1])
             #expect(throws: MetaPropertiesError.self) { try survey(paths) }
-            // One that can't be read at all is left out.
+            // An unreadable directory is skipped.
             for name in ["meta.properties", ".meta.properties.copy"] {
                 try "x".write(toFile: paths[1] + "/" + name, atomically: true, encoding: .utf8)
             }
@@ -82,10 +82,10 @@ import Testing
         }
     }
 
-    @Test("B9: a broker does without directories that are not there, but not without its metadata")
+    @Test("B9: a broker starts without missing log directories, unless one holds its metadata")
     func missingDirectories() throws {
         try withDirectories(3) { paths, ids in
-            // As with a file system that is not mounted, and with a disk that does not answer.
+            // Simulates an unmounted file system and a failed disk.
             try FileManager.default.removeItem(atPath: paths[1] + "/meta.properties")
             try FileManager.default.removeItem(atPath: paths[2])
             try "".write(toFile: paths[2], atomically: true, encoding: .utf8)

@@ -41,7 +41,7 @@ struct LiveConfigTests {
         }
     }
 
-    @Test("A topic's value comes before the cluster's, and that before the broker's own file's")
+    @Test("A topic config overrides the cluster default, which overrides the broker's file")
     func precedence() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -59,7 +59,7 @@ struct LiveConfigTests {
         }
     }
 
-    @Test("While a topic is written to, the largest batch that is taken changes")
+    @Test("max.message.bytes can change under load")
     func maxMessageBytes() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -77,7 +77,7 @@ struct LiveConfigTests {
                         == .messageTooLarge
                 }
                 set("max.message.bytes", nil, of: .topic("t"), in: cluster)
-                try await cluster.eventually("and taken again") {
+                try await cluster.eventually("it is accepted again") {
                     await code { try await cluster.produce([large], to: "t", at: 1) } == nil
                 }
                 try await group.waitForAll()
@@ -87,7 +87,7 @@ struct LiveConfigTests {
         }
     }
 
-    @Test("While a topic is written to, min.insync.replicas decides over the next write")
+    @Test("A change of min.insync.replicas applies to the next write")
     func minInSyncReplicas() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(1)) { cluster in
             _ = try cluster.createTopic("t")
@@ -113,7 +113,7 @@ struct LiveConfigTests {
             for _ in 0..<5 { _ = try await cluster.produce([value], to: "t", at: 1) }
             #expect(try cluster.segments("t", at: 1).count == 1)
             set("segment.bytes", "1024", of: .topic("t"), in: cluster)
-            try await cluster.eventually("it is known") {
+            try await cluster.eventually("the config is applied") {
                 try await settings(cluster).segmentBytes == 1024
             }
             for _ in 0..<5 { _ = try await cluster.produce([value], to: "t", at: 1) }
@@ -132,14 +132,14 @@ struct LiveConfigTests {
             set("segment.index.bytes", "1024", of: .topic("t"), in: cluster)
             set("segment.bytes", "6000", of: .topic("t"), in: cluster)
             set("file.delete.delay.ms", "3", of: .clusterDefault, in: cluster)
-            try await cluster.eventually("it is known") {
+            try await cluster.eventually("the config is applied") {
                 let settings = try await settings(cluster)
                 return settings.segmentBytes == 6_000 && settings.indexIntervalBytes == 1
                     && settings.fileDeleteDelay == .milliseconds(3)
             }
             _ = try await cluster.produce([value], to: "t", at: 1)
             set("segment.bytes", nil, of: .topic("t"), in: cluster)
-            try await cluster.eventually("it is known") {
+            try await cluster.eventually("the config is applied") {
                 try await settings(cluster).segmentBytes == 1 << 30
             }
             // An entry for each batch, until the index is full.
@@ -163,7 +163,7 @@ struct LiveConfigTests {
     }
 
     @Test(
-        "message.timestamp.type decides whose time the next records have", arguments: [false, true])
+        "message.timestamp.type applies to the next records", arguments: [false, true])
     func timestampType(_ isCompressed: Bool) async throws {
         let now: Int64 = 1_700_000_123_456
         try await ReplicaCluster.run(
@@ -173,7 +173,7 @@ struct LiveConfigTests {
             let first = try await cluster.produce(["a"], to: "t", at: 1)
             #expect(first.appendTime == nil)
             set("message.timestamp.type", "LogAppendTime", of: .topic("t"), in: cluster)
-            try await cluster.eventually("it is known") {
+            try await cluster.eventually("the config is applied") {
                 try await settings(cluster).timestamps.type == .append
             }
             let second = try await cluster.produce(
@@ -184,7 +184,7 @@ struct LiveConfigTests {
         }
     }
 
-    @Test("How far a producer's timestamps may be off is the topic's to say")
+    @Test("Topic configs bound the deviation of a producer's timestamps")
     func timestampRange() async throws {
         // The producer's are 1,700,000,000,000.
         let early: Int64 = 1_700_000_000_000 - 3_600_000
@@ -196,7 +196,7 @@ struct LiveConfigTests {
                 await code { try await cluster.produce(["x"], to: "t", at: 1) }
                     == .invalidTimestamp)
             set("message.timestamp.after.max.ms", "3600001", of: .topic("t"), in: cluster)
-            try await cluster.eventually("it is taken") {
+            try await cluster.eventually("it is accepted") {
                 await code { try await cluster.produce(["x"], to: "t", at: 1) } == nil
             }
         }
@@ -233,13 +233,13 @@ struct LiveConfigTests {
             _ = try await cluster.produce(["durable"], to: "t", at: 1)
             #expect(try await cluster.status("t", at: 1).durable == 1)
             set("flush.policy", "os", of: .topic("t"), in: cluster)
-            try await cluster.eventually("it is known") {
+            try await cluster.eventually("the config is applied") {
                 try await settings(cluster).flushPolicy == .os
             }
             for number in 0..<5 { _ = try await cluster.produce(["\(number)"], to: "t", at: 1) }
             let lazy = try await cluster.status("t", at: 1)
             #expect(lazy.end == 6 && lazy.highWatermark == 6 && lazy.durable == 1)
-            // What was acknowledged without it becomes durable now.
+            // Records that were acknowledged without a sync are flushed now.
             set("flush.policy", "commit", of: .topic("t"), in: cluster)
             try await cluster.eventually("all is durable") {
                 try await cluster.status("t", at: 1).durable == 6
@@ -256,7 +256,7 @@ struct LiveConfigTests {
             _ = try await cluster.produce(["one"], to: "t", at: 1)
             set("flush.ms", "3600000", of: .topic("t"), in: cluster)
             set("flush.policy", "interval", of: .topic("t"), in: cluster)
-            try await cluster.eventually("it is known") {
+            try await cluster.eventually("the config is applied") {
                 let settings = try await settings(cluster)
                 return settings.flushInterval == .seconds(3600)
                     && settings.flushPolicy == .interval
@@ -278,7 +278,7 @@ struct LiveConfigTests {
             set("flush.ms", "3600000", of: .topic("t"), in: cluster)
             set("flush.messages", "3", of: .topic("t"), in: cluster)
             set("flush.policy", "interval", of: .topic("t"), in: cluster)
-            try await cluster.eventually("it is known") {
+            try await cluster.eventually("the config is applied") {
                 let settings = try await settings(cluster)
                 return settings.flushMessages == 3 && settings.flushPolicy == .interval
             }
@@ -293,7 +293,7 @@ struct LiveConfigTests {
         }
     }
 
-    @Test("replica.lag.time.max.ms decides when a follower that is cut off leaves the ISR")
+    @Test("replica.lag.time.max.ms decides when an unreachable follower leaves the ISR")
     func replicaLag() async throws {
         try await ReplicaCluster.run(maxReplicaLag: .seconds(3600)) { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -304,7 +304,7 @@ struct LiveConfigTests {
                     try await cluster.produce(
                         ["stuck"], to: "t", at: 1, timeout: .milliseconds(100))
                 } == .requestTimedOut)
-            // Another broker's setting is not this one's.
+            // Another broker's setting does not apply to this one.
             set("replica.lag.time.max.ms", "600", of: .broker(2), in: cluster)
             set("replica.lag.time.max.ms", "500", of: .clusterDefault, in: cluster)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
@@ -312,7 +312,7 @@ struct LiveConfigTests {
         }
     }
 
-    @Test("How leaders are asked follows this broker's settings")
+    @Test("Replica fetches use this broker's settings")
     func replicaFetches() async throws {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("t")

@@ -8,21 +8,21 @@ import Testing
 @testable import Replicas
 
 @Suite struct LoadReporterTests {
-    /// What a controller is told, which answers as the test says.
+    /// A fake controller that records reports and returns scripted responses.
     private final class Controller: Sendable {
-        private let state = Mutex<(reports: [LoadReport], answers: [Result<Bool, Failure>])>(
+        private let state = Mutex<(reports: [LoadReport], responses: [Result<Bool, Failure>])>(
             ([], []))
 
         var reports: [LoadReport] { state.withLock { $0.reports } }
 
-        func answer(_ answers: Result<Bool, Failure>...) {
-            state.withLock { $0.answers += answers }
+        func answer(_ responses: Result<Bool, Failure>...) {
+            state.withLock { $0.responses += responses }
         }
 
         func take(_ report: LoadReport) -> Result<Bool, Failure> {
             state.withLock { state in
                 state.reports.append(report)
-                return state.answers.isEmpty ? .success(false) : state.answers.removeFirst()
+                return state.responses.isEmpty ? .success(false) : state.responses.removeFirst()
             }
         }
 
@@ -50,8 +50,8 @@ import Testing
     @Test func whatClientsDoIsToldAndIdlePartitionsAreLeftAlone() async throws {
         try await withReporter { cluster, controller, topic in
             let used = TopicPartition(topic: topic, partition: 3)
-            // Small changes are not told, so a report that comes between two writes may be the last one.
-            try await cluster.eventually("the load is told") {
+            // Small changes are not reported, so a report between two writes may be the last one.
+            try await cluster.eventually("the load is reported") {
                 _ = try await cluster.produce(
                     [String(repeating: "x", count: 10_000)], to: "t", partition: 3, at: 1)
                 let load = controller.load(of: used)
@@ -67,7 +67,7 @@ import Testing
                     .get()
                 #expect(isWatched == (replica.id == used))
             }
-            // Those who follow do nothing for clients.
+            // Followers have no client traffic.
             let follower = try #require(try cluster.manager(2).replica(used))
             #expect(try await follower.eventLoop.submit { !follower.traffic.isActive }.get())
         }
@@ -77,13 +77,13 @@ import Testing
         try await withReporter { cluster, controller, topic in
             _ = try await cluster.produce(["a"], to: "t", at: 1)
             let id = TopicPartition(topic: topic, partition: 0)
-            try await cluster.eventually("the load is told") { controller.load(of: id) != nil }
+            try await cluster.eventually("the load is reported") { controller.load(of: id) != nil }
             for answer in [.failure(Failure(.notController, "")), .success(true)]
                 as [Result<Bool, Failure>]
             {
                 let count = controller.reports.count
                 controller.answer(answer)
-                try await cluster.eventually("it is told again") {
+                try await cluster.eventually("a full report is sent") {
                     controller.reports.dropFirst(count).contains {
                         $0.isComplete && $0.partitions.map(\.id) == [id]
                     }

@@ -40,7 +40,7 @@ import Testing
             let start = SystemClock.now
             let release = DispatchSemaphore(value: 0)
             defer { release.signal() }
-            // Each round begins by asking all shards for their logs.
+            // Each round starts by collecting the logs of all shards.
             loop.execute { release.wait() }
             try await cluster.eventually("the stall is reported") {
                 manager.cleaner.problems(now: SystemClock.now + .seconds(60)).contains {
@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    /// Tasks that never end by themselves, each step longer than any pause.
+    /// Endless tasks whose steps take longer than the pause between them.
     private final class Spinner: Sendable {
         let isStopped = Atomic(false)
 

@@ -55,7 +55,7 @@ struct StateLimitTests {
             _ = try cluster.createTopic("t", replicas: [1])
             for id in 0..<Int64(12) { _ = try await cluster.produce(batch(of: id), to: "t", at: 1) }
             let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
-            // One turn of the event loop, so that no timer with the real time comes between.
+            // A single task, so that no real-time timer interferes.
             let counts = try await replica.eventLoop.submit { () -> [Int] in
                 var now = replica.shard.now
                 func known(afterMinutes minutes: Int) -> Int {

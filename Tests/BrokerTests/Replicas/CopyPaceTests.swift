@@ -3,47 +3,49 @@ import Testing
 
 @testable import Replicas
 
-/// How fast a broker copies when nobody has set that, against disks and clients that are made up.
+/// The adaptive replication throttle, against a model of a disk and its producers.
 @Suite struct CopyPaceTests {
-    /// A broker whose disk takes so much a second: the busier it is, the longer each write waits.
+    /// A broker whose produce latency grows with the utilization of its disk.
     private struct Broker {
         var pace = CopyPace()
         var capacity = 400 << 20
-        /// What clients write a second.
+        /// The produced bytes per second.
         var load = 100 << 20
-        /// How long a write takes when nothing else happens.
+        /// The produce latency on an idle disk.
         var least = Duration.milliseconds(2)
         private var second = 0
 
-        /// How long clients wait while so much is copied.
+        /// Returns the produce latency while `bytes` per second are replicated.
         func wait(copying bytes: Int) -> Duration {
             let share = min(Double(load + bytes) / Double(capacity), 0.995)
             return .nanoseconds(Int64(Double(least.nanoseconds) / (1 - share)))
         }
 
-        /// Lets a second pass, and returns what was copied in it.
+        /// Simulates one second, and returns the bytes replicated.
         mutating func run(isCopying: Bool = true, isOutrun: Bool = false) -> Int {
             second += 1
             let copied = isCopying ? min(pace.bytesPerSecond, max(1, capacity - load)) : 0
-            // No two seconds are alike.
+            // Adds jitter.
             let wait = wait(copying: copied) * (80 + second * 37 % 41) / 100
             pace.note(CopyPace.Report(copied: copied, isOutrun: isOutrun, wait: wait))
             return copied
         }
 
-        /// What was copied a second on average, and the share of seconds in which clients waited twice as long.
-        mutating func run(seconds: Int) -> (copied: Int, harm: Double) {
-            var (copied, harmed) = (0, 0)
+        /// Returns the mean replication rate, and the fraction of seconds in which the latency doubled.
+        mutating func run(seconds: Int) -> (copied: Int, slowFraction: Double) {
+            var (copied, slowSeconds) = (0, 0)
             for _ in 0..<seconds {
                 let bytes = run()
                 copied += bytes
-                if wait(copying: bytes) > wait(copying: 0) * 2 + .milliseconds(2) { harmed += 1 }
+                if wait(copying: bytes) > wait(copying: 0) * 2 + .milliseconds(2) {
+                    slowSeconds += 1
+                }
             }
-            return (copied / seconds, Double(harmed) / Double(seconds))
+            return (copied / seconds, Double(slowSeconds) / Double(seconds))
         }
     }
 
-    /// One that knows what is usual.
+    /// Returns a broker that has learned its baseline latency.
     private func broker(load: Int = 100 << 20) -> Broker {
         var broker = Broker()
         broker.load = load
@@ -54,16 +56,16 @@ import Testing
     @Test(arguments: [1 << 20, 100 << 20, 200 << 20])
     func copiesTakeWhatClientsDoNotNeedAndDisturbThemSeldom(load: Int) {
         var broker = broker(load: load)
-        let (copied, harm) = broker.run(seconds: 300)
+        let (copied, slowFraction) = broker.run(seconds: 300)
         #expect(copied > (broker.capacity - load) / 8, "\(copied >> 20) MiB")
-        #expect(harm < 0.1, "\(harm)")
+        #expect(slowFraction < 0.1, "\(slowFraction)")
     }
 
     @Test func beginningWithoutKnowingWhatIsUsualDisturbsNobodyForLong() {
         var broker = Broker()
         _ = broker.run(seconds: 60)
-        let (copied, harm) = broker.run(seconds: 300)
-        #expect(copied > 30 << 20 && harm < 0.1)
+        let (copied, slowFraction) = broker.run(seconds: 300)
+        #expect(copied > 30 << 20 && slowFraction < 0.1)
     }
 
     @Test func copyingNeverStopsAndRecoversWhenClientsWriteLess() {
@@ -78,7 +80,7 @@ import Testing
     @Test func whatSlowsClientsDownForOtherReasonsDoesNotStarveCopies() {
         var broker = broker()
         _ = broker.run(seconds: 50)
-        // Such as a disk that fails slowly: ten times as long for everything.
+        // As with a degraded disk, everything takes ten times as long.
         broker.least = .milliseconds(20)
         _ = broker.run(seconds: 60)
         #expect(broker.run(seconds: 200).copied > 8 << 20)
@@ -88,13 +90,13 @@ import Testing
         var pace = CopyPace()
         for _ in 0..<10 { pace.note(CopyPace.Report(copied: pace.bytesPerSecond)) }
         #expect(pace.bytesPerSecond > 1 << 30)
-        // Something else holds it back: the rate stays near.
+        // With another bottleneck, the rate stays near the throughput.
         pace = CopyPace()
         for _ in 0..<100 { pace.note(CopyPace.Report(copied: 20 << 20)) }
         #expect(pace.bytesPerSecond <= 40 << 20)
     }
 
-    @Test("A copy comes to its end also where clients write faster than would else be copied")
+    @Test("The rate rises when producers outpace the replication")
     func copiesThatAreOutrunGetFaster() {
         var broker = broker(load: 395 << 20)
         for _ in 0..<50 { _ = broker.run() }

@@ -3,17 +3,18 @@ import Testing
 
 @testable import Replicas
 
-/// How fast replicas that are being added copy, by a clock that is set by hand.
+/// The replication throttle, with a manual clock.
 @Suite struct CopyThrottleTests {
     private static let start = MonotonicTime(nanoseconds: 1_000_000_000_000)
 
-    /// What some copiers copy in so many seconds: each asks when its turn comes, and gets `size` some time later.
+    /// Returns the bytes that each replica fetches; a fetch starts when its reservation is due, and returns `size`
+    /// bytes.
     private func run(
         _ throttle: CopyThrottle, copiers: Int, size: Int? = nil, seconds: Int64
     ) -> [Int] {
         enum Step {
             case waits(CopyThrottle.Turn)
-            case asked(CopyThrottle.Turn, answer: MonotonicTime)
+            case asked(CopyThrottle.Turn, response: MonotonicTime)
         }
         var now = Self.start
         var copied = Array(repeating: 0, count: copiers)
@@ -23,7 +24,7 @@ import Testing
                 switch steps[copier] {
                 case .waits(let turn):
                     guard throttle.wait(for: turn, now: now) == .zero else { continue }
-                    steps[copier] = .asked(turn, answer: now + .milliseconds(3))
+                    steps[copier] = .asked(turn, response: now + .milliseconds(3))
                 case .asked(let turn, let time):
                     guard time <= now else { continue }
                     throttle.settle(turn, copied: size ?? turn.bytes)
@@ -36,12 +37,12 @@ import Testing
         return copied
     }
 
-    @Test("L28: copying goes at the rate that is set, within 10 %", arguments: [1, 2, 20])
+    @Test("L28: replication keeps the configured rate within 10 %", arguments: [1, 2, 20])
     func theRateIsHeld(copiers: Int) {
         for rate in [500_000, 5_000_000, 50_000_000] {
-            // Batches may be larger or smaller than what is asked for.
+            // Batches may be larger or smaller than the reservation.
             for size in [nil, 20_000, 900_000] where rate > 500_000 || size != 900_000 {
-                // Some can't be quicker, with so little at a time.
+                // Small fetches cannot reach a high rate.
                 if let size, size * copiers * 200 < rate { continue }
                 let throttle = CopyThrottle()
                 throttle.bytesPerSecond = Int64(rate)
@@ -50,7 +51,7 @@ import Testing
                 #expect(
                     total >= rate * 9 && total <= rate * 11, "\(total) at \(rate) by \(size ?? 0)")
                 #expect(throttle.count.copied == Int64(total))
-                // Nobody is left out.
+                // No replica starves.
                 #expect((copied.min() ?? 0) * copiers >= total / 2)
             }
         }
@@ -66,7 +67,7 @@ import Testing
         #expect(throttle.wait(for: turn, now: Self.start) <= .seconds(1))
         throttle.bytesPerSecond = .max
         #expect(throttle.wait(for: turn, now: Self.start + .milliseconds(1)) == .zero)
-        // What was free before does not count as saved.
+        // Unthrottled time earns no credit.
         throttle.bytesPerSecond = 1_000_000
         let now = Self.start + .seconds(1)
         throttle.settle(throttle.takeTurn(now: now), copied: 1_000_000)

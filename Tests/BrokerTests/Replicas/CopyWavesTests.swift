@@ -3,7 +3,7 @@ import Testing
 
 @testable import Replicas
 
-/// Which replicas that are being added copy now, and which wait.
+/// The assignment of catch-up slots to adding replicas.
 @Suite struct CopyWavesTests {
     private let topic = TopicID.random()
     private var now = MonotonicTime(nanoseconds: 1_000_000_000_000)
@@ -13,7 +13,7 @@ import Testing
         TopicPartition(topic: topic, partition: Int32(number))
     }
 
-    /// Adds them, and has them ask as soon as they may.
+    /// Adds replicas and queues them for a slot.
     private mutating func begin(_ numbers: Range<Int>, hasBegun: Bool = false) {
         for number in numbers {
             waves.add(replica(number))
@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    /// Who begins now; each of them asks.
+    /// Assigns the free slots, sends a fetch for each, and returns their partitions.
     private mutating func next() -> [Int32] {
         let begun = waves.begin(now: now)
         for replica in begun { waves.asked(replica, now: now) }
@@ -33,12 +33,12 @@ import Testing
         #expect(next() == [0, 1, 2, 3])
         #expect(next() == [])
         waves.received(replica(1), hasMore: true, now: now)
-        // It has its place until it has everything.
+        // A replica keeps its slot until it has caught up.
         #expect(waves.want(replica(1), hasBegun: true) == true)
         #expect(next() == [])
         waves.received(replica(1), hasMore: false, now: now)
         #expect(next() == [4])
-        // One that came into the ISR, or was taken away, is gone.
+        // A replica that joins the ISR or is removed releases its slot.
         waves.remove(replica(2))
         waves.remove(replica(5))
         #expect(next() == [6])
@@ -53,7 +53,7 @@ import Testing
         #expect(next() == [])
         now = now + .milliseconds(1)
         #expect(next() == [4, 5])
-        // The answer came after all: it goes on before others that have yet to begin.
+        // After a late response, the replica resumes before those that have not started.
         begin(6..<8)
         waves.received(replica(0), hasMore: true, now: now)
         #expect(waves.want(replica(0), hasBegun: true) == false)
@@ -75,7 +75,7 @@ import Testing
         #expect(next() == [2])
     }
 
-    @Test("P22: who had everything needs no place, as clients may wait for it a moment later")
+    @Test("P22: a caught-up replica needs no slot, because it may already be in the ISR")
     mutating func whoKeepsUpNeedsNoPlace() {
         begin(0..<8)
         #expect(next() == [0, 1, 2, 3])
@@ -85,7 +85,7 @@ import Testing
         waves.received(replica(0), hasMore: true, now: now)
         #expect(waves.want(replica(0), hasBegun: true) == true)
         #expect(waves.keepsUp(replica(0)))
-        // It has fallen behind for good.
+        // The grace period has expired.
         now = now + .milliseconds(1)
         waves.received(replica(0), hasMore: true, now: now)
         #expect(waves.want(replica(0), hasBegun: true) == false)

@@ -10,7 +10,7 @@ import Testing
 
 @testable import Replicas
 
-/// Logs whose bytes are not what they were.
+/// The detection and repair of corrupt logs.
 @Suite(.timeLimit(.minutes(10))) struct DamagedReplicaTests {
     private static let rounds = 12
 
@@ -35,7 +35,7 @@ import Testing
         _ cluster: ReplicaCluster, end: Offset,
         sourceLocation: SourceLocation = #_sourceLocation
     ) async throws {
-        try await cluster.eventually("all have everything", sourceLocation: sourceLocation) {
+        try await cluster.eventually("all replicas are equal", sourceLocation: sourceLocation) {
             for broker in [1, 2, 3] as [NodeID] {
                 let status = try await cluster.status("t", at: broker)
                 guard status.end == end, status.durable == end else { return false }
@@ -59,14 +59,14 @@ import Testing
     }
 
     @Test(
-        "D6, S4: a follower that was opened damaged is reported, and fetches what is bad again",
+        "D6, S4: a follower that opens a corrupt log reports it, and refetches the corrupt part",
         arguments: [16, 75])
     func openedDamaged(position: Int) async throws {
         try await withRecords { cluster, id in
             await cluster.stop(2)
             cluster.elect(1, isr: [1, 3], of: id)
             try flip(position, of: 2, in: cluster)
-            // So that all of it is checked.
+            // Forces a full recovery.
             for name in [".clean-shutdown", "recovery-point-offset-checkpoint"] {
                 try FileManager.default.removeItem(atPath: "\(cluster.directory)/2/\(name)")
             }
@@ -79,7 +79,7 @@ import Testing
         }
     }
 
-    @Test("A damaged replica that may be the last keeps what it has")
+    @Test("A corrupt replica that may be the last one keeps its log")
     func lastReplica() async throws {
         try await withRecords { cluster, id in
             await cluster.stop(2)
@@ -90,7 +90,7 @@ import Testing
             for name in [".clean-shutdown", "recovery-point-offset-checkpoint"] {
                 try FileManager.default.removeItem(atPath: "\(cluster.directory)/2/\(name)")
             }
-            // As the controller has it when nobody else is left.
+            // The controller's state when no other replica is left.
             cluster.commit([
                 .partitionChange(
                     PartitionChange(
@@ -102,7 +102,7 @@ import Testing
                 cluster.reports(of: id, by: 2).contains(.damaged)
             }
             #expect(try cluster.segments("t", at: 2) == damaged)
-            // Another turns up; but this one still counts as eligible.
+            // Another replica leads, but this one is still in the ELR.
             cluster.elect(1, isr: [1, 3], of: id)
             try await cluster.eventually("it is reported again") {
                 cluster.reports(of: id, by: 2).count { $0 == .damaged } >= 2
@@ -116,10 +116,10 @@ import Testing
         }
     }
 
-    @Test("A leader that reads a damaged header leads no longer, and is repaired")
+    @Test("A leader that reads a corrupt header loses its leadership, and is repaired")
     func leaderReadsDamage() async throws {
         try await withRecords { cluster, id in
-            // Nothing is left in memory.
+            // The restart clears the cache.
             await cluster.stop(1)
             try flip(16, of: 1, in: cluster)
             try await cluster.start(1)
@@ -128,7 +128,7 @@ import Testing
                 guard let replica = try cluster.manager(1).replica(topic: "t", partition: 0) else {
                     return false
                 }
-                // It may have been repaired before anybody looks.
+                // The repair may have completed before this check.
                 guard cluster.reports(of: id, by: 1).isEmpty else { return true }
                 return try await replica.eventLoop.submit {
                     for offset in 0..<Int64(Self.rounds) where replica.leader != nil {
@@ -152,13 +152,13 @@ import Testing
     }
 
     @Test(
-        "D6: records that a follower refuses are looked at by the leader, which then leads no longer"
+        "D6: a leader verifies records that a follower rejects, and loses its leadership"
     )
     func followerRefusesRecords() async throws {
         try await withRecords { cluster, id in
             await cluster.stop(2)
             await cluster.stop(1)
-            // In the records: the header is as it should be.
+            // Corrupts the records, not the header.
             try flip(75, of: 1, in: cluster)
             try await cluster.start(1)
             cluster.elect(1, isr: [1, 3], of: id)
@@ -174,7 +174,7 @@ import Testing
         }
     }
 
-    @Test("D6: damage that nobody has read is found, on a follower too, and repaired")
+    @Test("D6: the scrubber finds unread corruption on a follower, which is then repaired")
     func scrubbing() async throws {
         try await ReplicaCluster.run(
             configure: { options in
@@ -200,7 +200,7 @@ import Testing
     }
 
     @Test(
-        "D6: a folder that somebody removes takes its replica out, which comes back with all records"
+        "D6: a replica whose folder is removed goes offline, and returns with all records"
     )
     func vanishedFolder() async throws {
         try await withRecords { cluster, id in
@@ -222,7 +222,7 @@ import Testing
         }
     }
 
-    @Test("A replica that has lost its folder comes back though its partition is still empty")
+    @Test("A replica that has lost its folder recovers even if its partition is empty")
     func vanishedEmptyFolder() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -242,11 +242,11 @@ import Testing
         }
     }
 
-    @Test("An epoch that only a rotten header tells of is damage, also after another start")
+    @Test("An epoch that appears only in a corrupt header counts as corruption across restarts")
     func rottenEpoch() async throws {
         try await withRecords { cluster, id in
             await cluster.stop(2)
-            // With nobody to fetch from it stays as it is.
+            // Without a leader to fetch from, the log is not repaired.
             cluster.commit([
                 .partitionChange(
                     PartitionChange(id: id, isr: [1, 3], leader: PartitionChange.NewLeader.none))
@@ -299,7 +299,7 @@ import Testing
     }
 
     @Test(
-        "The only replica goes on serving what is good, and says what is bad and how to go on",
+        "A sole replica serves its intact records, and names the corrupt range and where to resume",
         arguments: [16, 75])
     func onlyReplica(position: Int) async throws {
         try await ReplicaCluster.run(brokers: [1, 2], configure: { $0.node.segmentBytes = 300 }) {
@@ -315,7 +315,7 @@ import Testing
             try flip(position, of: 1, in: cluster)
             try await cluster.start(1)
             var message = ""
-            try await cluster.eventually("the bad records are told of") {
+            try await cluster.eventually("the corrupt records are reported") {
                 guard case .failure(let error) = try await read(first, at: 1, in: cluster) else {
                     return false
                 }
@@ -323,7 +323,7 @@ import Testing
                 return error.status == .dataLoss && !error.isRetriable
             }
             #expect(message.contains("from offset \(first) "))
-            // All before them, and all behind the place that is named, can be read.
+            // All records before the corruption, and from the named offset on, are readable.
             let next = try #require(
                 message.split(separator: "resume from offset ").last?.prefix { $0.isNumber })
             for offset in Array(0..<first.rawValue) + Array(try #require(Int64(next))..<12) {
@@ -332,11 +332,11 @@ import Testing
             }
             _ = try await cluster.produce(["new"], to: "t", at: 1)
             #expect(cluster.reports(of: id, by: 1) == [])
-            // Once another could serve, this one is looked through and repaired.
+            // Once another replica could serve, this one is verified and repaired.
             cluster.commit([
                 .partitionChange(PartitionChange(id: id, replicas: [1, 2], isr: [1, 2]))
             ])
-            try await cluster.eventually("the damage is reported") {
+            try await cluster.eventually("the corruption is reported") {
                 cluster.reports(of: id, by: 1).contains(.damaged)
             }
         }

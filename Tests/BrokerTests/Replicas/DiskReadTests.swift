@@ -14,7 +14,7 @@ import Testing
 @testable import BrokerServices
 @testable import Replicas
 
-/// Reads that have to wait for the disk, while everything else goes on.
+/// Reads that wait for the disk without blocking the event loop.
 @Suite struct DiskReadTests {
     private final class Box<Value: Sendable>: Sendable {
         private let state = Mutex<[Value]>([])
@@ -53,16 +53,16 @@ import Testing
 
     private func fetch(
         _ replica: Replica, from offset: Int64 = 0
-    ) -> (fetch: PendingFetch, answers: Box<Result<FetchOutcome, Failure>>) {
+    ) -> (fetch: PendingFetch, results: Box<Result<FetchOutcome, Failure>>) {
         let request = FetchRecordsRequest(
             partition: PartitionName(topic: "t", partition: 0), offset: Offset(offset),
             maxWait: .zero)
-        let answers = Box<Result<FetchOutcome, Failure>>()
+        let results = Box<Result<FetchOutcome, Failure>>()
         let fetch = PendingFetch(request, from: replica, maxBytes: 1 << 20, owner: connection) {
-            answers.take($0)
+            results.take($0)
         }
         replica.eventLoop.execute { fetch.start() }
-        return (fetch, answers)
+        return (fetch, results)
     }
 
     private func settle(_ replica: Replica) async throws {
@@ -72,15 +72,15 @@ import Testing
     @Test func aLoopDoesNotWaitForTheDisk() async throws {
         try await withBroker { cluster, disk, replica in
             disk.holdReads()
-            let (_, answers) = fetch(replica, from: 1)
+            let (_, results) = fetch(replica, from: 1)
             try await cluster.eventually("the disk is read") { disk.heldCount == 1 }
             _ = try await cluster.produce(["meanwhile"], to: "t", at: 1)
             let (_, tail) = fetch(replica, from: 4)
             try await cluster.eventually("the tail is read") { tail.values.count == 1 }
-            #expect(answers.values.isEmpty)
+            #expect(results.values.isEmpty)
             disk.release()
-            try await cluster.eventually("it is answered") { answers.values.count == 1 }
-            let outcome = try #require(answers.values.first).get()
+            try await cluster.eventually("the fetch completes") { results.values.count == 1 }
+            let outcome = try #require(results.values.first).get()
             #expect(outcome.end == 2)
             let headers = try RecordBatches.validateForAppend(
                 outcome.batches, maxBatchBytes: 4 << 20)
@@ -140,7 +140,7 @@ import Testing
         try await withBroker { cluster, disk, replica in
             let memory = replica.environment.memory
             disk.holdReads()
-            // As many as are read at a time, and one more.
+            // One more than the number of concurrent reads.
             let fetches = (0..<5).map { _ in fetch(replica) }
             try await cluster.eventually("the disk is read") { disk.heldCount == 4 }
             #expect(memory.usage(of: .responses).bytes > 0)
@@ -151,10 +151,10 @@ import Testing
             let reads = disk.diskReadCount
             disk.release()
             let (_, last) = fetch(replica)
-            try await cluster.eventually("another is answered") { last.values.count == 1 }
+            try await cluster.eventually("another fetch completes") { last.values.count == 1 }
             try await settle(replica)
-            #expect(fetches.allSatisfy { $0.answers.values.isEmpty })
-            // The four find that the batch is larger than they thought; the fifth reads nothing.
+            #expect(fetches.allSatisfy { $0.results.values.isEmpty })
+            // The four running reads find that the batch is larger than estimated; the fifth reads nothing.
             #expect(disk.diskReadCount <= reads + 4 + 2)
         }
     }
@@ -169,15 +169,15 @@ import Testing
             for _ in 0..<2 { _ = try await cluster.produce([Self.large], to: "t", at: 1) }
             let replica = try #require(try cluster.manager(1).replica(topic: "t", partition: 0))
             disk.holdReads()
-            let (_, answers) = fetch(replica)
+            let (_, results) = fetch(replica)
             try await cluster.eventually("the disk is read") { disk.heldCount == 1 }
             cluster.elect(2, isr: [1, 2, 3], of: id)
-            try await cluster.eventually("it leads no longer") {
+            try await cluster.eventually("it is no longer the leader") {
                 try await replica.eventLoop.submit { replica.leader == nil }.get()
             }
             disk.release()
-            try await cluster.eventually("it is answered") { answers.values.count == 1 }
-            guard case .failure(let error)? = answers.values.first else {
+            try await cluster.eventually("the fetch completes") { results.values.count == 1 }
+            guard case .failure(let error)? = results.values.first else {
                 Issue.record("it was not refused")
                 return
             }
@@ -191,7 +191,7 @@ import Testing
             brokers: [1], maxReplicaLag: .seconds(300), fileSystem: disk,
             configure: { $0.node.maxMessageBytes = 4 << 20 }
         ) { cluster in
-            // Several on each loop, so that they have to take turns.
+            // Several partitions per event loop, so that they compete for read slots.
             for topic in 0..<6 {
                 _ = try cluster.createTopic("t\(topic)", replicas: [1, 2])
                 for number in 0..<3 {
@@ -268,7 +268,7 @@ import Testing
             for number in 0..<2 { try await read("b\(number)", of: partitions[1]) }
             disk.release()
             try await cluster.eventually("all are read") { order.values.count == 5 }
-            // The first may have been begun before the others came.
+            // The first read may have started before the others were queued.
             #expect(
                 order.values == ["a0", "a1", "b0", "a2", "b1"]
                     || order.values == ["a0", "b0", "a1", "b1", "a2"])

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Replicas
 
-@Suite("What is done with logs that no replica uses") struct FolderVerdictTests {
+@Suite("The disposal of unused logs") struct FolderVerdictTests {
     @Test("Only a log that is known to be of a deleted topic, or that is empty, is deleted")
     func verdicts() {
         let fates: [LogFate?] = [.assigned, .deleted, .unknown, nil]

@@ -11,9 +11,9 @@ import Testing
 
 @testable import Replicas
 
-/// Log directories on disks that become full, and have room again.
+/// Log directories whose disks fill up and are freed again.
 @Suite(.timeLimit(.minutes(10))) struct FullDiskTests {
-    @Test("D8: a leader on a full disk gives way, and is in sync again soon after there is room")
+    @Test("D8: a leader on a full disk is replaced, and rejoins the ISR once space is freed")
     func leaderGivesWay() async throws {
         let disk = FaultyDisk()
         try await ReplicaCluster.run(brokers: [1, 2], fileSystem: disk) { cluster in
@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    @Test("D8: the only replica on a full disk is read on, and says at once why it takes nothing")
+    @Test("D8: a sole replica on a full disk serves reads, and rejects writes with the reason")
     func onlyReplica() async throws {
         let disk = FaultyDisk()
         try await ReplicaCluster.run(brokers: [1], fileSystem: disk) { cluster in
@@ -57,7 +57,7 @@ import Testing
                 #expect(refusal?.message.contains(path) == true)
             }
             #expect(try await cluster.consume("t", at: 1) == ["a"])
-            // It is full, too, when the broker starts.
+            // The disk is still full when the broker starts.
             await cluster.stop(1)
             disk.setSpace(FileSystemSpace(free: 0, total: 1 << 30), at: path)
             try await cluster.start(1)
@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test("What a controller is told of a replica depends on whether another could lead")
+    @Test("The state reported for a replica depends on whether another could lead")
     func corrections() {
         func told(
             leader: NodeID?, isr: [NodeID], offline: [NodeID] = [], isFull: Bool = true,

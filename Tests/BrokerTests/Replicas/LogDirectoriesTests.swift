@@ -104,7 +104,7 @@ import Testing
     }
 
     @Test(
-        "B9: a directory that is missing at the start is reported, and nothing in it is made anew")
+        "B9: a directory that is missing at startup is reported, and its logs are not recreated")
     func missingAtStart() async throws {
         let disk = FaultyDisk()
         try await withCluster(disk) { cluster in
@@ -125,12 +125,12 @@ import Testing
             #expect(cluster.reports(of: id(topic, 1), by: 1) == [])
             #expect(try cluster.partition(id(topic, 0)).leader == 2)
             #expect(!FileManager.default.fileExists(atPath: other + "/t-0"))
-            // What is assigned from now on is made where it can be.
+            // New replicas are created in the remaining directory.
             _ = try cluster.createTopic("new", replicas: [1])
             _ = try await cluster.produce(["z"], to: "new", at: 1)
             #expect(FileManager.default.fileExists(atPath: other + "/new-0"))
             _ = try await cluster.produce(["y"], to: "t", partition: 0, at: 2)
-            // What the good directories agree on proves the clean stop.
+            // The markers of the online directories prove the clean shutdown.
             let epoch = try cluster.manager(1).brokerEpoch
             await cluster.stop(1)
             disk.breakDown(nil)
@@ -167,7 +167,7 @@ import Testing
         }
     }
 
-    @Test("A log that a power failure took before it held anything is new, and not lost")
+    @Test("An empty log that a power loss removed is recreated, and not reported as lost")
     func logThatNeverBecameDurable() async throws {
         try await withCluster(FaultyDisk()) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -216,7 +216,7 @@ import Testing
             isDone.withLock { $0 = true }
             let count = try await writer
             #expect(count > 0)
-            // Repeated when its answer was that the log is just being moved, never when it may be there.
+            // Writes are retried only if the move rejected them, never if they may have been appended.
             let expected = ["first"] + (0..<count).map { "\($0)" }
             #expect(try await cluster.consume("t", at: 1) == expected)
             try await cluster.eventually("the follower has it all") {
@@ -234,7 +234,7 @@ import Testing
     }
 
     @Test(
-        "A move to a directory that fails or lacks the space is given up, and the replica stays where it is",
+        "A move to a failed or full directory is abandoned, and the replica stays in place",
         arguments: [false, true])
     func failedMove(lacksSpace: Bool) async throws {
         let disk = FaultyDisk()
@@ -289,7 +289,7 @@ import Testing
         }
     }
 
-    @Test("A report is kept until a controller answers; the broker is not ready before")
+    @Test("A report is resent until a controller responds, and the broker is not ready before")
     func reportsAreKept() async throws {
         let group = MultiThreadedEventLoopGroup.singleton
         let loop = group.next()
@@ -307,7 +307,7 @@ import Testing
         reports.report(second, .offline)
         while requests.withLock({ $0.count }) < 2 { try await Task.sleep(for: .milliseconds(5)) }
         #expect(try await !loop.submit { reports.isSettled }.get())
-        // The last word counts, and that the metadata are too old is not forgotten over it.
+        // The newest report wins, but keeps the log epoch of the one that it replaces.
         reports.report(first, .online)
         isDown.withLock { $0 = false }
         while try await !loop.submit({ reports.isSettled }).get() {

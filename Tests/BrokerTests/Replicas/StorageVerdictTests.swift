@@ -6,7 +6,7 @@ import Testing
 
 @testable import Replicas
 
-/// What each error of storage means, whatever was being done.
+/// The classification of each storage error during each operation.
 @Suite struct StorageVerdictTests {
     private static func call(_ operation: String, _ code: Int32) -> LogError {
         .io(FileError(operation, "/logs/t-0/00000000000000000000.log", code: code))
@@ -16,7 +16,7 @@ import Testing
         ("a sector can't be read", call("read", EIO)),
         ("a file is gone", call("open", ENOENT)),
         ("a file can't be opened", call("open", EIO)),
-        ("the disk takes nothing", call("write", EIO)),
+        ("a write failed", call("write", EIO)),
         ("the disk is read-only", call("open", EROFS)),
         ("the disk is full", call("write", ENOSPC)),
         ("the quota is used up", call("write", EDQUOT)),
@@ -28,7 +28,7 @@ import Testing
         ("out of range", .offsetOutOfRange(9, valid: 0...1)),
         ("a bad batch", .corruptBatch(segment: "s", position: 0, .noBatches)),
         ("missing records", .missingRecords(from: 1, to: 2)),
-        ("damaged", .damaged(at: 1)),
+        ("marked corrupt", .damaged(at: 1)),
         ("refused", .refused(.noBatches)),
         ("not contiguous", .notContiguous(expected: 1, found: 2)),
         ("the epoch fell", .epochFell(from: 2, to: 1)),
@@ -38,9 +38,10 @@ import Testing
         ("closed", .closed),
     ]
 
-    @Test("D5, D6, D7: every error has one meaning for what was being done")
+    @Test("D5, D6, D7: every error has one decision per operation")
     func table() {
-        let columns = StorageVerdict.Work.allCases.map { $0 == .openDirectory ? "start" : "\($0)" }
+        let headers: [StorageVerdict.Work: String] = [.note: "ckpt", .openDirectory: "start"]
+        let columns = StorageVerdict.Work.allCases.map { headers[$0] ?? "\($0)" }
         var lines = [Self.line("", columns)]
         for (name, error) in Self.errors {
             let verdicts = StorageVerdict.Work.allCases.map {
@@ -51,7 +52,7 @@ import Testing
         #expect(lines.joined(separator: "\n") == Self.expected)
     }
 
-    @Test("Whatever happens in a directory that has failed, nothing there can be relied on")
+    @Test("Any error in a failed directory means that the directory is offline")
     func failedDirectory() {
         for (name, error) in Self.errors {
             for work in StorageVerdict.Work.allCases {
@@ -69,11 +70,11 @@ import Testing
     }
 
     private static let expected = """
-                                   use       flush     open      note      delete    start
-        a sector can't be read     retry     damaged   again     directory -         directory
-        a file is gone             damaged   damaged   again     directory -         directory
-        a file can't be opened     retry     damaged   again     directory -         directory
-        the disk takes nothing     directory directory again     directory -         directory
+                                   use       flush     open      ckpt      delete    start
+        a sector can't be read     retry     corrupt   again     directory -         directory
+        a file is gone             corrupt   corrupt   again     directory -         directory
+        a file can't be opened     retry     corrupt   again     directory -         directory
+        a write failed             directory directory again     directory -         directory
         the disk is read-only      directory directory again     directory -         directory
         the disk is full           full      full      full      full      full      broker
         the quota is used up       full      full      full      full      full      broker
@@ -83,9 +84,9 @@ import Testing
         no memory                  again     again     again     again     again     broker
         offline                    replica   -         replica   replica   replica   directory
         out of range               -         -         -         -         -         -
-        a bad batch                damaged   damaged   replica   damaged   damaged   broker
-        missing records            damaged   damaged   replica   damaged   damaged   broker
-        damaged                    damaged   damaged   replica   damaged   damaged   broker
+        a bad batch                corrupt   corrupt   replica   corrupt   corrupt   broker
+        missing records            corrupt   corrupt   replica   corrupt   corrupt   broker
+        marked corrupt             corrupt   corrupt   replica   corrupt   corrupt   broker
         refused                    -         -         -         -         -         -
         not contiguous             -         -         -         -         -         -
         the epoch fell             -         -         -         -         -         -
@@ -97,14 +98,14 @@ import Testing
 }
 
 extension StorageVerdict {
-    /// What is affected, in a word.
+    /// The table cell for this decision.
     fileprivate var short: String {
         switch self {
         case .refused: "-"
         case .tryAgain: "again"
         case .noRoom: "full"
         case .unreadable: "retry"
-        case .replicaDamaged: "damaged"
+        case .replicaDamaged: "corrupt"
         case .replicaOffline: "replica"
         case .directoryOffline: "directory"
         case .brokerStops: "broker"

@@ -11,7 +11,7 @@ import Testing
 
 @testable import Replicas
 
-/// Failed reads and failed syncs that pass: replicas come back without an operator.
+/// Replicas recover from transient read and sync failures without an operator.
 @Suite(.timeLimit(.minutes(10))) struct TransientDiskFaultTests {
     private let disk = FaultyDisk()
     private let values = (0..<8).map { "\($0)-" + String(repeating: "x", count: 60) }
@@ -34,7 +34,7 @@ import Testing
         }
     }
 
-    /// Lets one kind of call fail on the segments of broker 1 whose names end in `suffix`.
+    /// Makes `operation` fail on broker 1's files whose names end in `suffix`.
     private func fail(
         _ operation: String, of suffix: String = ".log", times: Int = .max,
         in cluster: ReplicaCluster
@@ -173,7 +173,7 @@ import Testing
         }
     }
 
-    @Test("S16: a leader drops what was not durable, and never leads on in the same epoch")
+    @Test("S16: a leader drops its unsynced records, and never resumes leading in the same epoch")
     func noSecondLifeInOneEpoch() async throws {
         try await withRecords(replicas: [1]) { cluster, id in
             let manager = try cluster.manager(1)
