@@ -4,10 +4,9 @@ package import NodeCore
 package import Replicas
 package import Storage
 
-/// What the logs of this broker take on its disks; moves them between disks, and brings back or deletes what
-/// was set aside.
+/// Describes this broker's log directories, moves logs between them, and restores or deletes strays.
 package struct LogDirsService: Sendable {
-    /// A log that is to be on another of this broker's disks.
+    /// A request to move a log to another log directory of this broker.
     package struct Move: Sendable {
         package var partition: PartitionName
         package var directory: String
@@ -30,7 +29,7 @@ package struct LogDirsService: Sendable {
         self.authorizer = authorizer
     }
 
-    /// Fails the call if its caller may not perform the operation, and returns whether it may.
+    /// Returns whether the caller may perform the operation, and fails the call if not.
     private func admit<Answer>(_ call: ServiceCall<Answer>, to operation: AdminOperation) -> Bool {
         do throws(Failure) {
             try authorizer.require(operation, of: call.caller)
@@ -43,9 +42,7 @@ package struct LogDirsService: Sendable {
 
     // MARK: Moving
 
-    /// Begins to copy logs to other log directories, and returns for each move why it was refused.
-    ///
-    /// - Parameter bytesPerSecond: how fast at most; 0 for no limit.
+    /// Starts moving logs, and returns the error of each move, if any; a `bytesPerSecond` of 0 means no limit.
     package func begin(_ moves: [Move], bytesPerSecond: Int, for caller: Caller) throws(Failure)
         -> [Failure?]
     {
@@ -70,13 +67,13 @@ package struct LogDirsService: Sendable {
         guard let disk = disks.first(where: { $0.directory.path == move.directory }) else {
             throw Failure(
                 .logDirNotFound,
-                "\(move.directory) is not a log directory of broker \(local) that it can use; it has "
+                "\(move.directory) is not a usable log directory of broker \(local), which has "
                     + disks.map(\.directory.path).joined(separator: ", "))
         }
         guard !disk.hasFailed else {
             throw Failure(.kafkaStorageError, "\(move.directory) has failed on broker \(local)")
         }
-        // The directory that the replica is in may always be named: that cancels a move.
+        // The replica's current directory is always accepted: naming it cancels a move.
         guard !disk.isFull || disk.directory.hasFolder(replica.folder.name) else {
             throw Failure(
                 .kafkaStorageError,
@@ -85,9 +82,9 @@ package struct LogDirsService: Sendable {
         replicas.move(replica, to: disk, rate: bytesPerSecond)
     }
 
-    // MARK: What was set aside
+    // MARK: Strays
 
-    /// Puts a log that was set aside in the place of the partition's present one.
+    /// Replaces the partition's current log with a stray.
     package func useStray(named name: String, _ call: ServiceCall<Void>) {
         guard admit(call, to: .alterCluster) else { return }
         replicas.useStray(named: name).whenComplete { result in
@@ -96,11 +93,12 @@ package struct LogDirsService: Sendable {
         }
     }
 
-    /// Answers with the names of those that were there.
+    /// Deletes strays, and responds with the names of those that existed.
     package func deleteStrays(named names: Set<String>, _ call: ServiceCall<[String]>) {
         guard admit(call, to: .alterCluster) else { return }
         let image = metadata.current
         for name in names.sorted() {
+            // C19: no stray of a leaderless partition is deleted, since it may be the only copy.
             guard let stray = replicas.disks.stray(named: name)?.stray, image.mayNeed(stray) else {
                 continue
             }
@@ -108,10 +106,10 @@ package struct LogDirsService: Sendable {
                 Failure(
                     .invalidRequest,
                     "\(stray.folder) has no leader, and \(name) on broker \(local) may be the only copy of "
-                        + "its records; bring the partition back first (see `millrace topic restore`), or "
+                        + "its records; restore the partition first (see `millrace topic restore`), or "
                         + "delete the topic"))
         }
-        // On a storage thread, as it may wait for a disk.
+        // Deleting blocks on the disk, so it runs on a storage thread.
         replicas.onPool { [disks = replicas.disks] in
             call.succeed(disks.deleteStrays(named: names))
         }
@@ -119,7 +117,7 @@ package struct LogDirsService: Sendable {
 
     // MARK: Describing
 
-    /// - Parameter topics: only these; all if empty.
+    /// Describes the logs of `topics`, or all logs if it is empty.
     package func describe(topics: Set<String>, _ call: ServiceCall<LogDirsDescription>) {
         guard admit(call, to: .describeCluster) else { return }
         let status = replicas.cleaner.status
@@ -132,7 +130,7 @@ package struct LogDirsService: Sendable {
             switch result {
             case .success(let shares):
                 let logs = shares.flatMap { $0 } + copies(of: topics)
-                // On a storage thread, as what was set aside is read from the disks.
+                // Describing strays reads the disks, so it runs on a storage thread.
                 replicas.onPool { call.succeed(describe(logs, topics, status)) }
             case .failure(let error):
                 call.fail(Failure(.unknownServerError, "\(error)"))
@@ -140,7 +138,7 @@ package struct LogDirsService: Sendable {
         }
     }
 
-    /// The copies that are being made for moves.
+    /// The copies of moves in progress.
     private func copies(of topics: Set<String>) -> [LogDescription] {
         replicas.moves.all.compactMap { move in
             guard topics.isEmpty || topics.contains(move.replica.topic) else { return nil }
@@ -163,7 +161,7 @@ package struct LogDirsService: Sendable {
                 path: path, isUsable: !disk.hasFailed,
                 space: disk.hasFailed ? nil : try? disk.directory.fileSystem.space(at: path),
                 problem: disk.directory.health.failure.map { "\($0)" }
-                    ?? (disk.isFull ? "the disk is full; free some space and it goes on" : nil),
+                    ?? (disk.isFull ? "the disk is full; free some space to resume writes" : nil),
                 logs: logs.filter { $0.directory == path }
                     .sorted {
                         ($0.partition.topic, $0.partition.partition)
@@ -184,18 +182,16 @@ package struct LogDirsService: Sendable {
     }
 }
 
-/// The log directories of one broker and what is in them.
+/// The log directories of one broker and their contents.
 package struct LogDirsDescription: Sendable {
     package struct Directory: Sendable {
         package var path: String
         package var isUsable: Bool
-        /// What its file system has; `nil` if that is unknown.
         package var space: FileSystemSpace?
-        /// Why it can't be used, or not written to; `nil` if all is well.
+        /// Why the directory is unusable or not writable.
         package var problem: String?
-        /// In the order of their partitions.
+        /// Sorted by partition.
         package var logs: [LogDescription] = []
-        /// The logs that were set aside.
         package var strays: [(stray: StrayLog, extent: LogExtent)] = []
     }
 
@@ -203,16 +199,15 @@ package struct LogDirsDescription: Sendable {
     package var directories: [Directory]
     package var cleaner: CleanerStatus
     package var isCleanerEnabled: Bool
-    /// The topics of the partitions that `cleaner` tells of, as far as they are still here.
+    /// The topic names of the partitions in `cleaner` that this broker still hosts.
     package var cleanedTopics: [TopicPartition: String]
 }
 
-/// One log on a disk.
 package struct LogDescription: Sendable {
     package enum Content: Sendable {
-        /// What the partition uses.
+        /// The partition's current log.
         case log(Log)
-        /// What is to take the place of a log in another directory.
+        /// The copy that will replace a log in another directory (Kafka's future log).
         case copy(copied: Int, total: Int, failure: String?)
     }
 
@@ -222,33 +217,29 @@ package struct LogDescription: Sendable {
         package var segmentCount: Int
         package var logStartOffset: Offset
         package var logEndOffset: Offset
-        /// As the replica knows it.
         package var highWatermark: Offset
         package var latestEpoch: LeaderEpoch
-        /// The metadata are older than the log, so they can't say what becomes of it.
+        /// The metadata is older than the log, so it cannot decide the log's disposition.
         package var isAheadOfMetadata: Bool
-        /// `nil` where the topic isn't compacted.
+        /// `nil` if the topic is not compacted.
         package var compaction: Compaction?
     }
 
     package struct Compaction: Sendable {
         package var firstDirtyOffset: Offset
-        /// What there was to do when the cleaner last looked.
+        /// The backlog at the cleaner's last scan.
         package var need: CompactionNeed?
-        /// How far a compaction is that is under way, from 0 to 1.
+        /// The progress of a running compaction, from 0 to 1.
         package var progress: Double?
     }
 
     package var partition: PartitionName
-    /// The log directory that it is in.
     var directory: String
     package var content: Content
 }
 
 extension Replica {
-    /// What the log takes on its disk; `nil` while it isn't open.
-    ///
-    /// On the replica's event loop.
+    /// Describes the log, or returns `nil` if it is not open; on the replica's event loop.
     fileprivate func describeLog(_ status: CleanerStatus) -> LogDescription? {
         guard let opened else { return nil }
         let log = opened.log

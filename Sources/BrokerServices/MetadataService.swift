@@ -4,14 +4,13 @@ import HashTreeCollections
 package import Metadata
 package import NodeCore
 
-/// Where topics and brokers are.
+/// Describes brokers, topics and partition leaders to clients.
 package struct MetadataService: Sendable {
     package let clusterID: String
-    /// This broker.
     package let local: NodeID
     package let metadata: BrokerMetadata
     package let authorizer: Authorizer
-    /// The active controller as last heard of.
+    /// The last known active controller.
     package let controller: @Sendable () async -> NodeID?
     package let standing: @Sendable () -> BrokerStanding
 
@@ -24,11 +23,11 @@ package struct MetadataService: Sendable {
         self.standing = standing
     }
 
-    /// - Parameter topics: the names of the topics to describe; `nil` for all of them.
+    /// Describes the brokers and the named topics, or all topics if `topics` is `nil`.
     package func describe(topics: [String]?, for caller: Caller) async -> ClusterDescription {
         let image = metadata.current
         let standing = standing()
-        // A broker that is not yet in its place may know of no topic at all.
+        // A fenced broker may not know any topic yet, so it always reports stale metadata.
         let unconfirmed = standing.unconfirmedMilliseconds
         var description = ClusterDescription(
             clusterID: clusterID, controller: await controller(),
@@ -61,7 +60,7 @@ package struct MetadataService: Sendable {
 
     package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
 
-    /// The topics that the caller may know of, by name.
+    /// The topics that the caller may describe (X8), sorted by name.
     package func visibleTopics(in image: MetadataImage, for caller: Caller) -> [TopicImage] {
         image.topics.values.filter { authorizer.allows(.describe, .topic($0.name), to: caller) }
             .sorted { $0.name < $1.name }
@@ -69,22 +68,22 @@ package struct MetadataService: Sendable {
 }
 
 extension MetadataImage {
-    /// The brokers that are not fenced, by id, with the addresses at which the caller reaches them.
+    /// The unfenced brokers, sorted by id, with the addresses advertised to the caller.
     package func servingBrokers(for caller: Caller) -> [BrokerRegistration] {
         brokers.values.filter { !$0.fenced }.sorted { $0.id < $1.id }.map { $0.seen(by: caller) }
     }
 }
 
-/// The cluster as one broker knows it.
+/// One broker's view of the cluster.
 package struct ClusterDescription: Sendable {
     package var clusterID: String
     package var controller: NodeID?
-    /// How long no controller has confirmed this broker: see `BrokerStanding`.
+    /// The time since a controller last confirmed this broker; 0 within the session timeout.
     package var unconfirmedMilliseconds: Int64
-    /// The brokers that serve, ordered by id.
+    /// The unfenced brokers, sorted by id.
     package var brokers: [BrokerRegistration]
-    /// `nil` in place of a topic that there isn't.
+    /// `topic` is `nil` if it does not exist or is in `denials`.
     package var topics: [(name: String, topic: TopicImage?)] = []
-    /// Why the caller is not told of some that it has named.
+    /// The authorization errors of requested topics.
     package var denials: [String: Failure] = [:]
 }

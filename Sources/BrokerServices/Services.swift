@@ -1,7 +1,7 @@
 package import NodeCore
 package import Replicas
 
-/// Everything that a broker does for those who connect to it; each door gets all of it.
+/// All services of a broker, shared by its protocol handlers.
 package struct Services: Sendable {
     package var metadata: MetadataService
     package var partitions: PartitionService

@@ -2,8 +2,6 @@ package import DataProtos
 import Essentials
 import Replicas
 
-/// Small values that several requests have in common, to and from their wire form.
-
 extension ReadIsolation {
     package init(_ wire: WireIsolation) {
         self = wire == .readCommitted ? .committed : .uncommitted
@@ -21,7 +19,7 @@ extension WireIsolation {
 }
 
 extension Acknowledgement {
-    /// What a later release may mean by a number that is not known here is asked of all replicas.
+    /// Treats an unknown value from a later release as acks=all.
     package init(_ wire: WireAcks) {
         self =
             switch wire {

@@ -1,9 +1,9 @@
 package import Essentials
 
 extension Failure {
-    /// The code by which clients that know only codes decide what to do.
+    /// The Kafka error code for this failure.
     ///
-    /// What passes is never an unknown error, which some of them take for the end.
+    /// A transient failure never maps to `UNKNOWN_SERVER_ERROR`, which some clients treat as fatal.
     package var kafkaCode: ErrorCode {
         if let code { return code }
         return switch status {

@@ -5,12 +5,11 @@ package import Metadata
 package import Quorum
 import Storage
 
-/// A node as it knows itself.
+/// A node's own report of its state.
 package struct NodeDescription: Sendable {
     package var clusterID: String
     package var id: NodeID
     package var quorum: QuorumView
-    /// The metadata that it acts on.
     package var image: MetadataImage
     package var problems: [HealthFinding]
     package var disks: [DiskDescription] = []
@@ -25,10 +24,10 @@ package struct NodeDescription: Sendable {
     }
 }
 
-/// A log directory, and the room of its file system.
+/// A log directory and the space on its file system.
 package struct DiskDescription: Sendable {
     package var path: String
-    /// Why it can't be used.
+    /// Why the directory is unusable.
     package var error: String?
     package var room: DiskRoom?
     package var timeUntilFull: Duration?

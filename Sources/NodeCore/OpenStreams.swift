@@ -1,18 +1,18 @@
 package import Essentials
 import Synchronization
 
-/// Streams that last for as long as both sides want, so that a broker that stops has to end them.
+/// Tracks long-lived streams, so that a broker can end them when it shuts down.
 package final class OpenStreams: Sendable {
     private struct State {
         var ends: [ObjectIdentifier: @Sendable (Failure) -> Void] = [:]
-        /// Why no stream may begin any more.
+        /// Set once all streams have been ended.
         var reason: Failure?
     }
 
-    // A lock, because streams live on all loops; held for a look-up only.
+    // Streams live on all event loops.
     private let state = Mutex(State())
 
-    /// - Parameter end: ends the stream, on any thread; called at once if all streams have been ended.
+    /// Registers a stream; `end` is called on any thread, immediately if all streams have already been ended.
     package func add(_ stream: AnyObject, end: @escaping @Sendable (Failure) -> Void) {
         let id = ObjectIdentifier(stream)
         let reason = state.withLock { state in
@@ -27,7 +27,7 @@ package final class OpenStreams: Sendable {
         state.withLock { _ = $0.ends.removeValue(forKey: id) }
     }
 
-    /// Ends all streams, and those that begin later.
+    /// Ends all current and future streams.
     package func end(because reason: Failure) {
         let ends = state.withLock { state in
             defer { state.ends = [:] }

@@ -5,10 +5,10 @@ extension ServiceCall {
     /// The default number of parts that `performParts` starts at once.
     package static var partsPerBatch: Int { 1_024 }
 
-    /// Answers with the results of `count` parts, in their order; on the caller's event loop.
+    /// Responds with the results of `count` parts, in order; on the caller's event loop.
     ///
-    /// The client chooses `count`, so the parts run in batches (X4). A batch starts when the previous one has ended, in a
-    /// later turn of the event loop. Thus neither this loop nor those that serve the parts neglect their sockets.
+    /// X4: no event loop serves a long list in one iteration. The client chooses `count`, so the parts run in batches,
+    /// and the loop polls its sockets between them.
     ///
     /// - Parameter begin: starts the part with the given index. The parts are cancelled with this call.
     package func performParts<Part>(
@@ -38,9 +38,7 @@ extension ServiceCall {
 ///
 /// `@unchecked Sendable`: used only on the caller's event loop.
 private final class Batches<Part: Sendable>: @unchecked Sendable {
-    /// No batch starts later than this.
-    ///
-    /// Each may wait for a timeout of its own, and clients give up after about as long.
+    /// No batch starts after this time: each may wait for its own timeout, and clients wait about this long.
     private static var timeout: TimeAmount { .seconds(30) }
 
     private let count: Int
@@ -88,7 +86,7 @@ private final class Batches<Part: Sendable>: @unchecked Sendable {
     }
 }
 
-/// The answers to the parts of one call, until all are there; on the caller's event loop only.
+/// Collects the results of a call's parts; used only on the caller's event loop.
 package final class Gathering<Answer: Sendable> {
     private let call: ServiceCall<[Result<Answer, Failure>]>
     private var answers: [Result<Answer, Failure>?]

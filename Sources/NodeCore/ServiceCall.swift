@@ -1,32 +1,28 @@
 package import Essentials
 package import NIOCore
 
-/// One call to a service of this broker: who asks, until when, and where the one answer goes.
+/// One call to a broker service: its caller, its deadline, and the destination of its single response.
 ///
-/// Services are what a broker does for clients and other brokers, in any protocol. A protocol handler decodes a
-/// request, calls a service and encodes the response. Services use protobuf only for requests that they may forward.
+/// A protocol handler decodes a request, calls a service and encodes the response. Services are independent of the
+/// protocol, and use protobuf only for requests that they may forward.
 ///
-/// - What partitions do is a value: a `PartitionRequest`, handed to `PartitionService.perform` with a
-///   `ServiceCall`. It is served here or passed on to the partition's leader, or its caller hears who leads.
-///   Requests to any number of partitions are one call to `performAll`.
-/// - The service answers with `succeed`, `fail` or `complete`, from any thread and at any time. No thread waits
-///   meanwhile. The answer reaches the door on the caller's event loop, and not at all after `cancel`.
-/// - What would go on for nobody is ended by what the service hands to `whenCancelled`.
-/// - What only looks things up, and rarely, is an async function instead, such as `MetadataService.describe`.
+/// - A service responds with `succeed`, `fail` or `complete`, from any thread and without blocking one. The response
+///   reaches the handler on the caller's event loop, and never after `cancel`.
+/// - A service stops abandoned work in the closure that it passes to `whenCancelled`.
+/// - Infrequent lookups are async functions instead, such as `MetadataService.describe`.
 package final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
-    // Sendable: `completion` and `onCancel` are touched on `eventLoop` only, and all else is constant.
+    // Sendable: `completion` and `onCancel` are used only on `eventLoop`, and everything else is constant.
 
     package let caller: Caller
-    /// The loop of the caller's connection.
+    /// The event loop of the caller's connection.
     package let eventLoop: any EventLoop
-    /// When the caller stops waiting; `nil` if it waits as long as it takes.
+    /// When the caller stops waiting; `nil` if it waits indefinitely.
     package let deadline: NIODeadline?
-    /// Another broker may be asked to serve this call: not if the caller looks for leaders itself, or is a
-    /// broker that has passed the call on already.
+    /// False if the caller locates leaders itself, or is a broker that has already forwarded the call.
     package let mayBePassedOn: Bool
-    /// By what the caller knows the call in its own traces, in the words of W3C's `traceparent`.
+    /// The caller's W3C `traceparent`.
     let trace: String?
-    /// `nil` once the call is over.
+    /// `nil` once the call is finished.
     private var completion: ((Result<Answer, Failure>) -> Void)?
     private var onCancel: (() -> Void)?
 
@@ -44,7 +40,7 @@ package final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
         self.completion = completion
     }
 
-    /// It was answered or given up; read on the caller's event loop.
+    /// Whether the call has been completed or cancelled; read on the caller's event loop.
     package var isOver: Bool {
         eventLoop.preconditionInEventLoop()
         return completion == nil
@@ -66,8 +62,7 @@ package final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
 
     package func fail(_ error: Failure) { complete(.failure(error)) }
 
-    /// Has `body` called on the caller's event loop if nobody wants the answer any more; at once if that is
-    /// so already.
+    /// Calls `body` on the caller's event loop when the call is cancelled, or immediately if it is already finished.
     package func whenCancelled(_ body: @escaping @Sendable () -> Void) {
         guard eventLoop.inEventLoop else {
             return eventLoop.execute { [self] in whenCancelled(body) }
@@ -79,9 +74,8 @@ package final class ServiceCall<Answer: Sendable>: @unchecked Sendable {
         }
     }
 
-    // MARK: For the door, on the caller's event loop
+    // MARK: For the handler, on the caller's event loop
 
-    /// Nobody wants the answer any more.
     package func cancel() {
         eventLoop.preconditionInEventLoop()
         let onCancel = onCancel
@@ -103,9 +97,9 @@ extension Duration {
     package static let maxRequestWait = Duration.seconds(300)
 }
 
-/// Calls that a service makes to answer one; each is cancelled with it, until the next one is made.
+/// Child calls; cancelling a call cancels its most recent child.
 extension ServiceCall {
-    /// - Parameter completion: called on the caller's event loop.
+    /// Returns a child call whose `completion` runs on the caller's event loop.
     package func part<Part>(
         as caller: Caller? = nil, mayBePassedOn: Bool? = nil,
         _ completion: @escaping (Result<Part, Failure>) -> Void
@@ -118,7 +112,7 @@ extension ServiceCall {
         return part
     }
 
-    /// A part whose failure, or what `next` throws, is the answer to this call.
+    /// Returns a child call whose failure, or an error thrown by `next`, fails this call.
     package func step<Part>(_ next: @escaping (Part) throws(Failure) -> Void) -> ServiceCall<Part> {
         part { [self] result in
             do throws(Failure) {
@@ -129,16 +123,16 @@ extension ServiceCall {
         }
     }
 
-    /// A part whose answer, converted, is the answer to this call.
+    /// Returns a child call whose converted response completes this call.
     package func converting<Part>(_ convert: @escaping (Part) throws(Failure) -> Answer) -> ServiceCall<
         Part
     > {
         step { [self] part throws(Failure) in succeed(try convert(part)) }
     }
 
-    /// Has `ask` make one part for each source, and answers with all that they bring; fails if any of them does.
+    /// Runs one child call per source, and responds with all their items or the first failure.
     ///
-    /// On the caller's event loop.
+    /// Must be called on the caller's event loop.
     package func gather<Source, Item>(
         _ sources: [Source], _ ask: @escaping (Source, ServiceCall<[Item]>) -> Void
     ) where Answer == [Item] {
@@ -152,7 +146,7 @@ extension ServiceCall {
 }
 
 extension ServiceCall {
-    /// A call of a part of this broker, which may be passed on.
+    /// Creates a forwardable call from a component of this broker.
     package convenience init(
         node part: AnyObject, on eventLoop: any EventLoop,
         _ completion: @escaping (Result<Answer, Failure>) -> Void
@@ -162,7 +156,7 @@ extension ServiceCall {
 }
 
 extension Caller {
-    /// This broker, when a part of it calls a service.
+    /// The identity of a component of this broker that calls a service.
     package static func node(_ part: AnyObject) -> Caller {
         Caller(address: "this broker", listener: "", connection: ObjectIdentifier(part))
             .known(as: .node, by: .node)

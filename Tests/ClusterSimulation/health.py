@@ -5,7 +5,7 @@ import re
 
 # In seconds: how long a problem must have existed before the command starts, and the time between commands.
 GRACE, INTERVAL = 3, 4
-STRAYS = r"broker \d+: \d+ logs are set aside; `millrace topic restore` shows them and brings them back"
+STRAYS = r"broker \d+: \d+ stray logs are quarantined; run `millrace topic restore` to list and restore them"
 
 
 class Health:

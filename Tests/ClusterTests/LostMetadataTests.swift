@@ -45,7 +45,7 @@ extension ClusterTests {
         /// Returns the number of stray logs that `millrace cluster` reports.
         private func setAside(_ cluster: Cluster) async throws -> Int {
             let nodes = try await cluster.millrace("cluster", as: Nodes.self).nodes
-            return nodes.flatMap(\.problems).filter { $0.contains("set aside") }
+            return nodes.flatMap(\.problems).filter { $0.contains("stray logs are quarantined") }
                 .reduce(0) { $0 + (Int($1.prefix { $0 != " " }) ?? 0) }
         }
 

@@ -6,7 +6,7 @@ package import Metadata
 package import NodeCore
 package import Replicas
 
-/// All that a broker may coordinate.
+/// The group, transaction and share group coordinators of a broker.
 package struct BrokerCoordinators: Sendable {
     let environment: CoordinatorEnvironment
     package let groups: Coordinators<CoordinatedGroups>
@@ -14,7 +14,7 @@ package struct BrokerCoordinators: Sendable {
     package let queues: Coordinators<CoordinatedQueues>
     package let queueRegistry: QueueRegistry
 
-    /// - Parameter create: has the active controller make the internal topic with this name.
+    /// `create` asks the active controller to create the internal topic with the given name.
     package init(
         _ environment: CoordinatorEnvironment, metadata: BrokerMetadata, logger: Logger,
         create: @escaping @Sendable (String) async throws -> Void
@@ -32,7 +32,7 @@ package struct BrokerCoordinators: Sendable {
         queueRegistry = QueueRegistry(environment)
     }
 
-    /// Coordinates for whatever `replicas` lead from now on; on the control loop.
+    /// Starts a coordinator for each internal partition that this broker leads from now on; on the control loop.
     package func follow(_ replicas: ReplicaManager, markers: MarkerRoute) {
         groups.follow(replicas) { CoordinatedGroups($0, in: environment) }
         transactions.follow(replicas) {
@@ -43,7 +43,7 @@ package struct BrokerCoordinators: Sendable {
         }
     }
 
-    /// Takes the newest metadata; on the control loop.
+    /// Applies new metadata; on the control loop.
     package func apply(image: MetadataImage, delta: MetadataDelta) {
         let changed = environment.update(image, delta)
         groups.apply(changed)

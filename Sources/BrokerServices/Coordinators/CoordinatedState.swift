@@ -1,33 +1,32 @@
 package import Coordination
 package import Essentials
 
-/// What a broker coordinates for one partition of an internal topic, during one leader epoch: a pure core, and what
-/// carries out its steps.
+/// The coordinator of one internal partition during one leader epoch: a pure state machine and its driver.
 ///
-/// Everything is called on the partition's event loop: `replay` for each committed record, `loaded` once, then all else.
+/// All calls are on the partition's event loop: `replay` for each committed record, `finishLoading` once, then the
+/// rest.
 package protocol CoordinatedState: AnyObject, SendableMetatype {
-    /// The internal topic.
     static var topic: String { get }
-    /// One of the things that are coordinated, for messages: "the group".
+    /// What is coordinated, for error messages, such as "the group".
     static var subject: String { get }
 
     var log: CoordinatorLog { get }
 
-    /// - Throws: if the record can't be read; it is left out.
+    /// Throws if the record is unreadable, in which case it is skipped.
     func replay(_ record: StoredRecord) throws(Failure)
     func loaded()
 
-    /// When `tick` is due; `nil` while nothing runs out.
+    /// When `tick` is next due, if ever.
     var nextDeadline: MonotonicTime? { get }
     func tick()
 
-    /// Somebody relies on it without calling, and has to hear soon if this broker may have been replaced.
+    /// Whether clients have open streams, which must end promptly if this broker may have been replaced.
     var hasListeners: Bool { get }
-    /// These topics were made, changed or deleted.
+    /// Called with the topics that were created, resized or deleted.
     func topicsChanged(_ changed: Set<TopicID>)
     func settingsChanged()
 
-    /// Tells all who wait that this broker coordinates no longer.
+    /// Fails all pending requests because this broker is no longer the coordinator.
     func end(_ error: Failure)
 }
 

@@ -3,20 +3,20 @@ import Essentials
 import NIOCore
 import Records
 
-/// The records of a coordinator as they lie in the log.
+/// Encodes and decodes the record batches of a coordinator's log.
 enum CoordinatorBatch {
-    /// The header with a topic's id, which Kafka's form of a committed offset has no place for.
+    /// The header with the topic id, for which Kafka's offset commit record has no field.
     fileprivate static let topicIDHeader = "topic-id"
     /// The header with the principal that is charged for a record; absent for the anonymous one.
     fileprivate static let ownerHeader = "owner"
 
-    /// The key of a record that says nothing, and is of a kind that coordinators pass over.
+    /// The key of a no-op record, of a type that coordinators skip.
     private static let barrierKey: [UInt8] = [0, 102]
 
-    /// A batch that has reached this gets no more decisions.
+    /// A batch of this size takes no more decisions.
     private static let maxBytes = 1 << 20
 
-    /// What was left out of some batches because it can't be read.
+    /// The records that were skipped because they are unreadable.
     struct Damage {
         var count = 0
         var firstReason = ""
@@ -27,9 +27,9 @@ enum CoordinatorBatch {
         }
     }
 
-    /// One batch of the first decisions, or of a record that says nothing if there are none.
+    /// Removes the first decisions and encodes them as one batch, or encodes a no-op record if there are none.
     ///
-    /// - Parameter decisions: the records of each, which stay together. Those in the batch are taken out.
+    /// Each element of `decisions` holds the records of one decision, which are never split across batches.
     static func encode(first decisions: inout [[StoredRecord]], timestamp: Int64) -> ByteBuffer {
         var builder = RecordBatchBuilder(capacity: 100 + 150 * (decisions.first?.count ?? 1))
         var count = 0
@@ -59,9 +59,7 @@ enum CoordinatorBatch {
             key: encoded.key, value: encoded.value, headers: headers, timestamp: timestamp)
     }
 
-    /// Hands every record to `take`, in order, which throws if it can't read one.
-    ///
-    /// - Parameter batches: whole ones.
+    /// Passes each record of these complete batches to `take`, which throws if the record is unreadable.
     static func decode(_ batches: ByteBuffer, _ take: (StoredRecord) throws(Failure) -> Void)
         -> Damage
     {

@@ -6,22 +6,21 @@ import Metadata
 package import NodeCore
 import Synchronization
 
-/// What all coordinators of a broker know of the cluster.
+/// The cluster state that all coordinators of a broker share.
 package final class CoordinatorEnvironment: Sendable {
     private struct State {
         var topics = ClusterTopics(image: MetadataImage())
         var settings: GroupSettings
     }
 
-    /// How long the other replicas may take to confirm that this broker leads, when that is in doubt.
+    /// How long the other replicas may take to confirm an uncertain leadership.
     let proofTimeout: Duration
     let nodeID: NodeID
     let node: NodeConfiguration
     private let standing: @Sendable () -> BrokerStanding
-    // A lock, because the control loop writes what the partitions' loops read; held for that only.
+    // Written by the control loop, and read by the partitions' event loops.
     private let state: Mutex<State>
 
-    /// - Parameter standing: what this broker knows of its own place, at any time.
     package init(
         nodeID: NodeID, node: NodeConfiguration, proofTimeout: Duration = .seconds(1),
         standing: @escaping @Sendable () -> BrokerStanding
@@ -36,16 +35,13 @@ package final class CoordinatorEnvironment: Sendable {
     var topics: ClusterTopics { state.withLock { $0.topics } }
     var settings: GroupSettings { state.withLock { $0.settings } }
 
-    /// Whether another broker may lead in this one's place, or do so soon, without its knowledge: as after a pause of
-    /// the process, or cut off from the controllers.
+    /// Whether this broker may have been replaced as leader, or soon will be, as after a pause or a network partition.
     var isInDoubt: Bool {
         let standing = standing()
         return standing.isFenced || standing.isInDoubt
     }
 
-    /// Takes the newest metadata.
-    ///
-    /// - Returns: the topics that were made, changed or deleted, and whether the settings are others.
+    /// Applies new metadata, and returns the created, resized or deleted topics and whether the settings changed.
     func update(
         _ image: MetadataImage, _ delta: MetadataDelta
     ) -> (topics: Set<TopicID>, settings: Bool) {

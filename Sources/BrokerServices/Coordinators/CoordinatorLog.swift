@@ -6,36 +6,36 @@ import NodeCore
 import Replicas
 import Synchronization
 
-/// Writes down what a coordinator decides during one leader epoch, and tells that to those concerned once it is committed.
+/// Writes a coordinator's decisions during one leader epoch, and defers their effects until they are committed.
 ///
-/// The coordinator runs ahead of the log. Whatever it says waits in `held`, in order, until the high watermark has
-/// passed all that was decided before. Records that can't be written for a moment wait, too, and nothing new is
-/// begun meanwhile. Where the epoch ends first, nobody has heard of what was decided, and nothing of it counts.
+/// The coordinator runs ahead of the log. Its responses wait in order until the high watermark passes all earlier
+/// decisions. While the log is not writable, records wait too, and new requests are rejected. If the epoch ends first,
+/// no client has seen the uncommitted decisions.
 package final class CoordinatorLog: @unchecked Sendable {
-    // Sendable: used on the partition's event loop only.
+    // Sendable: used only on the partition's event loop.
 
     private struct Held {
-        /// What has to be committed first; `nil` until that is written.
+        /// The offset that the high watermark must reach; `nil` until the records are written.
         var end: Offset?
         let since: MonotonicTime
-        /// `nil` once nobody wants to hear it any more.
+        /// `nil` once a read has timed out.
         var tell: (() -> Void)?
-        /// Ends the wait of those who want an answer; what is decided stays so.
+        /// Fails the waiting requests; the decision itself stands.
         var giveUp: ((Failure) -> Void)?
-        /// There is nothing to be told but that answer.
+        /// Whether the response is the only effect.
         var isRead = false
     }
 
     let replica: Replica
     let epoch: LeaderEpoch
-    /// Gives the records that are made only when a batch is written, as decisions.
+    /// Returns the decisions whose records are generated only when a batch is written.
     var collect: (() -> [[StoredRecord]])?
-    /// Called when the coordinator has been stepped by something that it had begun itself.
+    /// Called after a step that the coordinator's own call or timer triggered.
     var afterStep: (() -> Void)?
 
     /// The records of each decision that is not in the log yet.
     private var unwritten: [[StoredRecord]] = []
-    /// A batch is to be written, be it only to prove that this broker still leads.
+    /// Whether a batch must be written, even if only to confirm the leadership.
     private var needsWrite = false
     private var isWriteScheduled = false
     private var writtenEnd: Offset = 0
@@ -44,9 +44,8 @@ package final class CoordinatorLog: @unchecked Sendable {
     private var isTelling = false
     private(set) var hasEnded = false
 
-    /// The most calls that wait for an answer.
+    /// The limit on pending calls.
     static let maxCalls = 50_000
-    /// How long somebody waits for what is decided to be committed.
     private static let patience = Duration.seconds(30)
 
     init(of replica: Replica, epoch: LeaderEpoch) {
@@ -57,42 +56,42 @@ package final class CoordinatorLog: @unchecked Sendable {
     var limits: StateLimits { replica.environment.limits }
     package var time: Moment { Moment(now: now, wallClock: wallClock) }
 
-    // MARK: What the coordinator decides
+    // MARK: Decisions
 
-    /// - Throws: why nothing new is begun at the moment.
+    /// Throws if the log is not writable, so that no new request starts.
     func checkWritable() throws(Failure) {
         do throws(Failure) {
             try replica.checkWritable()
         } catch {
             throw Failure(
                 .coordinatorNotAvailable,
-                "this coordinator can't write down what changes: \(error.message)")
+                "the coordinator cannot write to its log: \(error.message)")
         }
     }
 
-    /// Has the records of one decision written, all in the same batch.
+    /// Queues the records of one decision, which are written in the same batch.
     func add(_ records: [StoredRecord]) {
         guard !records.isEmpty else { return }
         unwritten.append(records)
         writeSoon()
     }
 
-    /// Answers with what `body` sees, or has just decided, once that is committed.
+    /// Responds with the result of `body` once all decisions so far are committed.
     func answer<Answer>(_ call: ServiceCall<Answer>, _ body: () throws(Failure) -> Answer) {
         guard held.count < Self.maxCalls else {
             return call.fail(
                 Failure(
                     .coordinatorNotAvailable,
-                    "what this coordinator has decided is not confirmed by enough replicas; try again when "
-                        + "more are back"))
+                    "too many requests are waiting for the coordinator's log to be committed; "
+                        + "retry when more replicas are in sync"))
         }
         let result = Result(catching: body)
         hold({ call.complete(result) }, giveUp: { call.fail($0) }, isRead: true)
     }
 
-    // MARK: What the coordinator asks of others
+    // MARK: Outgoing calls and timers
 
-    /// A call in this broker's own name; `completion` is not called after the epoch has ended.
+    /// Returns a call in this broker's name; `completion` is not called after the epoch has ended.
     func call<Answer>(_ completion: @escaping (Result<Answer, Failure>) -> Void) -> ServiceCall<
         Answer
     > {
@@ -101,7 +100,7 @@ package final class CoordinatorLog: @unchecked Sendable {
         }
     }
 
-    /// Calls `body` after a pause, unless the epoch has ended by then.
+    /// Calls `body` after a delay, unless the epoch has ended by then.
     func after(_ pause: Duration, _ body: @escaping () -> Void) {
         replica.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(pause)) { [self] in
             resume(body)
@@ -116,7 +115,7 @@ package final class CoordinatorLog: @unchecked Sendable {
 
     // MARK: The log
 
-    /// Writes at the end of this turn of the event loop, so that all that is decided in it shares a batch.
+    /// Writes at the end of this event loop iteration, so that all its decisions share a batch.
     func writeSoon() {
         needsWrite = true
         guard !isWriteScheduled else { return }
@@ -140,7 +139,7 @@ package final class CoordinatorLog: @unchecked Sendable {
                 writtenEnd = try replica.append(
                     own: CoordinatorBatch.encode(first: &rest, timestamp: wallClock))
             } catch {
-                // Nothing of this batch was appended, and `look` tries again.
+                // Nothing of this batch was appended, and `poll` retries.
                 return
             }
             unwritten = rest
@@ -153,15 +152,15 @@ package final class CoordinatorLog: @unchecked Sendable {
         }
     }
 
-    /// Lets nothing be told from now on before a batch is committed that is written after this.
+    /// Defers all later responses until a new batch is committed.
     ///
-    /// That takes all in-sync replicas, of which one would lead if this broker did not.
+    /// A commit needs all in-sync replicas, and any new leader would be one of them.
     func prove() {
         writeSoon()
         hold({}, giveUp: { _ in })
     }
 
-    /// How long the oldest proof, or whatever else was decided, has not been committed.
+    /// How long the oldest deferred event has waited for a commit.
     var oldestWait: Duration { held.first.map { now - $0.since } ?? .zero }
 
     func committed(to end: Offset) {
@@ -169,7 +168,7 @@ package final class CoordinatorLog: @unchecked Sendable {
         tellCommitted()
     }
 
-    /// Calls `tell` when all that is decided so far is committed.
+    /// Calls `onCommit` once all decisions so far are committed.
     func hold(
         _ tell: @escaping () -> Void, giveUp: @escaping (Failure) -> Void, isRead: Bool = false
     ) {
@@ -181,10 +180,11 @@ package final class CoordinatorLog: @unchecked Sendable {
     }
 
     private func tellCommitted() {
-        // Whoever is told something may at once cause the next step: its turn comes after this one.
+        // A callback may trigger the next step, whose events must run after this one.
         guard !isTelling else { return }
         isTelling = true
         defer { isTelling = false }
+        // G5: an acknowledged commit outlives the coordinator, as no response leaves before its records commit.
         while let first = held.first,
             first.end.map({ $0 <= committedEnd }) ?? false || BrokenRule.tellUncommitted.isBroken
         {
@@ -194,10 +194,9 @@ package final class CoordinatorLog: @unchecked Sendable {
 
     // MARK: Time
 
-    /// Whether `look` has something to look at.
     var needsLook: Bool { !held.isEmpty || needsWrite }
 
-    /// Tries again to write what could not be written, and ends waits that take too long.
+    /// Retries failed writes, and times out requests that have waited too long.
     func look() {
         write()
         let start = now - Self.patience
@@ -210,17 +209,17 @@ package final class CoordinatorLog: @unchecked Sendable {
             giveUp?(
                 Failure(
                     .requestTimedOut,
-                    "the coordinator has noted the change, but not enough replicas confirmed that in "
-                        + "time; whether it remains is unknown"))
+                    "the coordinator accepted the change, but it was not replicated in time; "
+                        + "the outcome is unknown"))
         }
     }
 
     private var now: MonotonicTime { replica.shard.now }
     private var wallClock: Int64 { replica.environment.wallClock() }
 
-    // MARK: The end
+    // MARK: Ending the epoch
 
-    /// Tells all who wait that this broker coordinates no longer.
+    /// Fails all pending requests because this broker is no longer the coordinator.
     func end(_ error: Failure) {
         hasEnded = true
         let held = held
@@ -231,24 +230,24 @@ package final class CoordinatorLog: @unchecked Sendable {
     }
 }
 
-/// The calls that wait for a coordinator's answers; on its event loop only.
+/// The calls that await a coordinator's responses; used only on its event loop.
 final class CoordinatorCalls<Answer: Sendable> {
     private var calls: [CallNumber: ServiceCall<Answer>] = [:]
     private(set) var next = CallNumber(1)
 
-    /// - Returns: the number by which the coordinator answers it.
+    /// Registers a call, and returns the id under which the coordinator responds to it.
     func add(_ call: ServiceCall<Answer>) throws(Failure) -> CallNumber {
         guard calls.count < CoordinatorLog.maxCalls else {
             throw Failure(
                 .coordinatorNotAvailable,
-                "\(calls.count) calls wait for this coordinator already; try again in a moment")
+                "\(calls.count) requests are already pending at this coordinator; retry shortly")
         }
         calls[next] = call
         defer { next.number += 1 }
         return next
     }
 
-    /// Gives these answers when all that is decided so far is committed.
+    /// Sends the responses once all decisions so far are committed.
     func tell(
         _ answers: [(call: CallNumber, result: Result<Answer, Failure>)], after log: CoordinatorLog
     ) {

@@ -6,24 +6,24 @@ package import NodeCore
 import RPC
 package import SwiftProtobuf
 
-/// A method that any broker takes, and that the coordinator of a group or of a transactional id answers.
+/// An RPC method that any broker accepts and routes to a group or transaction coordinator.
 package struct CoordinatorMethod<
     State: CoordinatedState, Request: Message & Sendable, Response: Message & Sendable
 >: Sendable {
     package let path: String
     package let coordinators: Coordinators<State>
     package let peers: BrokerPeers
-    /// Refuses what the caller may not do, and else returns the name that chooses the coordinator.
+    /// Authorizes the request, and returns the name that selects the coordinator.
     package let admit: @Sendable (Request, Caller) throws(Failure) -> String
-    /// Answers where this broker is the coordinator; on the caller's event loop.
+    /// Serves the request if this broker is the coordinator; on the caller's event loop.
     package let here:
         @Sendable (Request, CoordinatorPartition<State>, ServiceCall<Response>) throws(Failure) ->
             Void
-    /// How long a request asks to wait for something to happen; that does not count as time that it took.
+    /// The long-poll time that a request asks for, which does not count as latency.
     package var maxWait: @Sendable (Request) -> Duration = { _ in .zero }
-    /// Removes from a response what the caller may not describe.
+    /// Removes from a response what the caller may not describe (X8).
     ///
-    /// This runs on the broker that the client has called, because the coordinator may see only that broker.
+    /// Runs on the broker that the client called, because the coordinator may see only that broker.
     package var filter: @Sendable (inout Response, Caller) -> Void = { _, _ in }
     package var maxRequestBytes = Router.partitionList
 
@@ -38,7 +38,7 @@ package struct CoordinatorMethod<
         self.maxRequestBytes = maxRequestBytes
     }
 
-    /// Longer than a coordinator lets anybody wait.
+    /// Exceeds the longest time that a coordinator parks a request.
     private static var patience: Duration { .seconds(70) }
 
     func filtered(by filter: @escaping @Sendable (inout Response, Caller) -> Void) -> Self {
@@ -47,7 +47,7 @@ package struct CoordinatorMethod<
         return method
     }
 
-    /// On the caller's event loop.
+    /// Must be called on the caller's event loop.
     package func callAsFunction(_ request: Request, _ whole: ServiceCall<Response>) {
         let call: ServiceCall<Response> = whole.converting { response in
             var response = response
@@ -69,11 +69,9 @@ package struct CoordinatorMethod<
 }
 
 extension Coordinators {
-    /// Answers with what all coordinators have; with this broker's part alone if the call may not be passed on.
+    /// Responds with the items of all coordinators, or only the local ones if the call may not be forwarded.
     ///
-    /// - Parameters:
-    ///   - here: gives this broker's part.
-    ///   - items: takes another broker's out of its answer to the same request.
+    /// `here` returns the items of a local coordinator; `items` extracts those of another broker's response.
     package func collect<Response: Message, Item: Sendable>(
         _ path: String, _ request: some Message, by peers: BrokerPeers, _ call: ServiceCall<[Item]>,
         here: @escaping @Sendable (State) -> [Item], items: @escaping @Sendable (Response) -> [Item]
@@ -86,7 +84,7 @@ extension Coordinators {
                 return part.fail(
                     Failure(
                         .coordinatorNotAvailable,
-                        "a partition of \(State.topic) has no leader; try again when one of its brokers is back"
+                        "a partition of \(State.topic) has no leader; retry when one of its replicas is online"
                     ))
             }
             peers.send(request, to: broker, path, timeout: .seconds(10), for: part) { items($0) }

@@ -4,27 +4,28 @@ import NIOCore
 import NodeCore
 import Replicas
 
-/// Coordinates the groups, or the transactions, of one partition of an internal topic, while this broker leads it.
+/// Runs the coordinator of one internal partition while this broker leads the partition.
 ///
-/// *away* → *loading*, when this broker begins to lead → *serving*, when all that is committed has been read.
-/// *serving* → *suspended*, when it is in doubt whether this broker still leads, and the other replicas do not confirm
-/// it either: another broker may coordinate the same ones already → *loading*, when there is no doubt any more.
-/// Any of them → *away*, when this broker leads no longer.
+/// - *inactive* → *loading* when this broker becomes the leader.
+/// - *loading* → *serving* when all committed records have been replayed.
+/// - *serving* → *suspended* when neither a controller nor the other replicas confirm the leadership.
+/// - *suspended* → *loading* when a controller confirms this broker again.
+/// - Any state → *inactive* when this broker stops leading.
 package final class CoordinatorPartition<State: CoordinatedState>: PartitionListener, @unchecked Sendable {
-    // Sendable: the constants are, and all else is touched on `eventLoop` only.
+    // Sendable: the constants are, and everything else is used only on `eventLoop`.
 
     private enum Phase {
         case away
-        /// `changed`: the topics that were made, changed or deleted meanwhile.
+        /// `changed` holds the topics that were created, resized or deleted during loading.
         case loading(State, changed: Set<TopicID>)
         case serving(State)
         case suspended(Replica)
     }
 
-    /// A call, or a stream, that came before all was loaded.
+    /// A call or stream that arrived before loading finished.
     private struct Waiting {
         let until: MonotonicTime
-        /// By which it is withdrawn.
+        /// Identifies the request for `withdraw`.
         let ticket: UInt64?
         let begin: (State) -> Void
         let fail: (Failure) -> Void
@@ -35,10 +36,9 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     private let onRemoved: @Sendable (CoordinatorPartition) -> Void
     private let make: @Sendable (CoordinatorLog) -> State
     private var phase = Phase.away
-    /// How many records could not be read while loading.
     private var damage = 0
     private var waiting: [Waiting] = []
-    /// The next `tick`, and when that is.
+    /// The timer of the next `tick`.
     private var timer: (deadline: MonotonicTime, task: Scheduled<Void>)?
     private var isLookScheduled = false
 
@@ -46,7 +46,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
     private static var patience: Duration { .seconds(5) }
     private static var lookInterval: TimeAmount { .milliseconds(500) }
 
-    /// - Parameter onRemoved: called when the partition is not this broker's any more.
+    /// `onRemoved` is called when this broker no longer hosts the partition.
     init(
         on eventLoop: any EventLoop, in environment: CoordinatorEnvironment,
         make: @escaping @Sendable (CoordinatorLog) -> State,
@@ -58,18 +58,16 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         self.onRemoved = onRemoved
     }
 
-    // MARK: What others want, on any thread
+    // MARK: Requests, on any thread
 
-    /// Calls `begin` on the partition's event loop once this broker serves; what that throws is the call's answer.
+    /// Calls `begin` on the partition's event loop once the coordinator is serving; an error fails the call.
     func serve<Answer>(
         _ call: ServiceCall<Answer>, _ begin: @escaping @Sendable (State) throws(Failure) -> Void
     ) {
         serve(ticket: nil, begin) { call.fail($0) }
     }
 
-    /// The same for what is no call.
-    ///
-    /// - Parameter ticket: by which it can be withdrawn while it waits.
+    /// Like `serve(_:_:)` for work that is not a call; `ticket` lets the caller withdraw it while it waits.
     func serve(
         ticket: UInt64?, _ begin: @escaping @Sendable (State) throws(Failure) -> Void,
         fail: @escaping @Sendable (Failure) -> Void
@@ -87,7 +85,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         }
     }
 
-    /// Withdraws what waits with this ticket, and calls `body` if this broker serves.
+    /// Withdraws the waiting request with this ticket, and calls `body` if the coordinator is serving.
     func withdraw(_ ticket: UInt64, _ body: @escaping @Sendable (State) -> Void) {
         eventLoop.runNow { [self] in
             waiting.removeAll { $0.ticket == ticket }
@@ -158,7 +156,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         }
         if new.count > 0, damage == 0 {
             state.log.replica.environment.logger.error(
-                "what a coordinator has stored can't be read in part, and is left out",
+                "skipping unreadable records in a coordinator's log",
                 metadata: [
                     "partition": "\(state.log.replica.name)", "reason": "\(new.firstReason)",
                 ])
@@ -170,7 +168,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         guard case .loading(let state, let changed) = phase else { return }
         if damage > 0 {
             state.log.replica.environment.logger.error(
-                "a coordinator was loaded without what can't be read",
+                "coordinator loaded without its unreadable records",
                 metadata: ["partition": "\(state.log.replica.name)", "records": "\(damage)"])
         }
         phase = .serving(state)
@@ -202,8 +200,10 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         for work in waiting { work.fail(error) }
     }
 
-    /// The state, if it is served; in doubt it tells nothing before the other replicas have confirmed that this
-    /// broker leads.
+    /// Returns the state if the coordinator is serving.
+    ///
+    /// G6: only the fully loaded leader coordinates. If the leadership is uncertain, responses wait until the other
+    /// replicas confirm it.
     private func trusted() -> State? {
         guard case .serving(let state) = phase else { return nil }
         guard environment.isInDoubt else { return state }
@@ -222,11 +222,11 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         MonotonicTime(nanoseconds: Int64(clamping: eventLoop.now.uptimeNanoseconds))
     }
 
-    /// After each step: sees to it that time is looked at when something runs out.
+    /// Schedules the next poll and tick; called after each step.
     private func settle() {
         guard case .serving(let state) = phase else { return }
         if state.log.needsLook || state.hasListeners { lookSoon() }
-        // A timer that rings too early does no harm.
+        // A timer that fires early is harmless.
         guard let next = state.nextDeadline, timer.map({ next < $0.deadline }) ?? true else {
             return
         }
@@ -252,7 +252,7 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         }
     }
 
-    /// Looks at whatever waits, and whether this broker still leads; only while there is something to look at.
+    /// Times out waiting requests and rechecks the leadership; scheduled only while something waits.
     private func look() {
         let now = now
         let overdue = waiting.filter { $0.until <= now }
@@ -271,26 +271,25 @@ package final class CoordinatorPartition<State: CoordinatedState>: PartitionList
         }
     }
 
-    // MARK: Refusals
+    // MARK: Errors
 
     private static var notCoordinator: Failure {
         Failure(
             .notCoordinator,
-            "this broker does not coordinate \(State.subject) any more; ask which one does, and go there"
+            "this broker no longer coordinates \(State.subject); find the coordinator again"
         )
     }
 
     private var unconfirmed: Failure {
         Failure(
             .notCoordinator,
-            "neither a controller nor the other replicas confirm that this broker coordinates \(State.subject); ask "
-                + "another broker which one does, or try again in a moment")
+            "neither a controller nor the other replicas confirm that this broker coordinates \(State.subject); "
+                + "find the coordinator through another broker, or retry shortly")
     }
 
     private var stillLoading: Failure {
         Failure(
             .coordinatorLoadInProgress,
-            "this broker is about to coordinate \(State.subject), and still reads what is stored of it; try "
-                + "again in a moment")
+            "the coordinator of \(State.subject) is still loading its state; retry shortly")
     }
 }

@@ -5,9 +5,9 @@ import Logging
 package import Metadata
 import Synchronization
 
-/// Sees to it that an internal topic is made when it is first needed.
+/// Creates an internal topic on first use.
 ///
-/// Brokers may race: the controller makes it once, and whoever comes later finds it.
+/// Brokers may race: the controller creates the topic once, and the others find that it exists.
 final class CoordinatorTopic: Sendable {
     private struct State {
         var isCreating = false
@@ -16,21 +16,18 @@ final class CoordinatorTopic: Sendable {
 
     private let create: @Sendable () async throws -> Void
     private let logger: Logger
-    // A lock: calls on any loop want it.
+    // Used from all event loops.
     private let state = Mutex(State())
 
-    /// How long to wait after a failure.
     private static let pause = Duration.milliseconds(500)
 
-    /// - Parameter create: has the active controller make the topic.
+    /// `create` asks the active controller to create the topic.
     init(logger: Logger, create: @escaping @Sendable () async throws -> Void) {
         self.logger = logger
         self.create = create
     }
 
-    /// Begins to make the topic, unless that is under way.
-    ///
-    /// - Returns: what went wrong the last time, if anything did.
+    /// Starts creating the topic unless that is in progress, and returns the previous attempt's error, if any.
     func make() -> Failure? {
         let (begins, known) = state.withLock { state in
             defer { state.isCreating = true }
@@ -51,7 +48,7 @@ final class CoordinatorTopic: Sendable {
         }
         if let failure {
             logger.warning(
-                "an internal topic can't be made, trying again",
+                "failed to create an internal topic; retrying",
                 metadata: ["error": "\(failure)"])
             try? await Task.sleep(for: Self.pause)
         }
@@ -60,7 +57,7 @@ final class CoordinatorTopic: Sendable {
 }
 
 extension NodeConfiguration {
-    /// The replicas that internal topics are to have; `nil` where nothing is configured.
+    /// The intended replication factor of internal topics; `nil` if none is configured.
     package func internalReplicationFactor(in image: MetadataImage) -> Int? {
         self.offsetsTopicReplicationFactor
             ?? image.settings(of: .clusterDefault, node: self).defaultReplicationFactor
@@ -68,7 +65,7 @@ extension NodeConfiguration {
 }
 
 extension NewTopic {
-    /// An internal topic as this broker's configuration wants it.
+    /// An internal topic with this broker's configuration.
     package static func coordinators(
         _ name: String, _ configuration: NodeConfiguration, _ image: MetadataImage
     ) -> NewTopic {

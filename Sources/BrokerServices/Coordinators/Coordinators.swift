@@ -7,9 +7,9 @@ package import NodeCore
 import Replicas
 import Synchronization
 
-/// Who coordinates a group or a transactional id: the rule "here, or at the coordinator, or say who that is".
+/// Routes requests for a group or transactional id: serves them locally, forwards them, or names the coordinator.
 ///
-/// The coordinator is the leader of one partition of an internal topic, which the name chooses.
+/// The coordinator is the leader of the internal partition that the name hashes to.
 package final class Coordinators<State: CoordinatedState>: Sendable {
     package enum Place: Sendable {
         case here(CoordinatorPartition<State>)
@@ -18,17 +18,16 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
 
     private enum Search {
         case found(Place)
-        /// Soon there will be one.
+        /// A coordinator is expected soon.
         case notYet(Failure)
     }
 
     let environment: CoordinatorEnvironment
     package let metadata: BrokerMetadata
     private let topic: CoordinatorTopic
-    // A lock, because connections look partitions up on any loop; held for that only.
+    // Connections look up partitions from all event loops.
     private let partitions = Mutex<[Int32: CoordinatorPartition<State>]>([:])
 
-    /// How long a caller waits for a coordinator, and how often it is looked for meanwhile.
     private static var patience: TimeAmount { .seconds(10) }
     private static var pause: TimeAmount { .milliseconds(50) }
 
@@ -48,9 +47,9 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         partitions.withLock { $0[partition] }
     }
 
-    /// Coordinates for whatever `replicas` lead from now on; on the control loop.
+    /// Starts a coordinator for each partition of the topic that this broker leads from now on; on the control loop.
     ///
-    /// - Parameter make: called on a partition's event loop, each time that this broker begins to lead it.
+    /// `make` is called on a partition's event loop each time this broker becomes its leader.
     func follow(_ replicas: ReplicaManager, make: @escaping @Sendable (CoordinatorLog) -> State) {
         replicas.follow(topic: State.topic) { [self] replica in
             let number = replica.id.partition
@@ -65,12 +64,12 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
 
     private func forget(_ partition: CoordinatorPartition<State>, _ number: Int32) {
         partitions.withLock { partitions in
-            // The partition may have come back as another replica.
+            // A new replica of the partition may have replaced this one.
             if partitions[number] === partition { partitions[number] = nil }
         }
     }
 
-    /// Takes what `CoordinatorEnvironment.update` has found; on the control loop.
+    /// Applies the result of `CoordinatorEnvironment.update`; on the control loop.
     func apply(_ changed: (topics: Set<TopicID>, settings: Bool)) {
         guard !changed.topics.isEmpty || changed.settings else { return }
         for partition in partitions.withLock({ Array($0.values) }) {
@@ -79,7 +78,7 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         }
     }
 
-    /// Answers with what `body` sees in all partitions that this broker leads, once that is committed.
+    /// Responds with the items of all local coordinators, once the state that `body` saw is committed.
     package func readLocal<Item: Sendable>(
         _ call: ServiceCall<[Item]>, _ body: @escaping @Sendable (State) -> [Item]
     ) {
@@ -90,16 +89,16 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         }
     }
 
-    // MARK: Who coordinates
+    // MARK: Routing
 
-    /// Who leads each partition of the topic, by number; `nil` where nobody does.
+    /// The leader of each partition of the topic, or `nil` if it has none.
     package var leaders: [NodeID?] {
         metadata.current.topic(named: State.topic)?.partitions.map(\.leader) ?? []
     }
 
-    /// Has `here` serve the call, on the coordinator's event loop, where this broker is the coordinator.
+    /// Calls `here` on the coordinator's event loop if this broker is the coordinator.
     ///
-    /// - Parameter elsewhere: see `route`; without it the caller hears who the coordinator is.
+    /// Otherwise it calls `elsewhere` as `route` does or, without that, fails the call with `NOT_COORDINATOR`.
     package func serve<Answer>(
         _ name: String, _ call: ServiceCall<Answer>,
         here: @escaping @Sendable (State) throws(Failure) -> Void,
@@ -116,10 +115,10 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         }
     }
 
-    /// Finds the coordinator, and calls one of both functions on the caller's event loop.
+    /// Finds the coordinator, and calls `here` or `elsewhere` on the caller's event loop.
     ///
-    /// - Parameter elsewhere: asks the coordinator, if the call may be passed on; again, for a while, if that broker is not
-    ///   there or says that it is not the coordinator: one of both has not heard of the newest leader yet.
+    /// `elsewhere` forwards the call. It is retried until the timeout if that broker is unreachable or is not the
+    /// coordinator, since either broker's metadata may be stale.
     func route<Answer>(
         _ name: String, _ call: ServiceCall<Answer>, until end: NIODeadline? = nil,
         here: @escaping @Sendable (CoordinatorPartition<State>) throws(Failure) -> Void,
@@ -147,14 +146,14 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         search(for: name, until: end, found)
     }
 
-    /// Answers with the coordinator, and waits a little if there is none.
+    /// Responds with the coordinator, waiting briefly if there is none.
     ///
-    /// Whoever looks for coordinators itself hears who it is if this broker is not.
+    /// A call that may not be forwarded fails with `NOT_COORDINATOR` if the coordinator is another broker.
     func find(_ name: String, _ call: ServiceCall<Place>) {
         search(for: name, until: call.eventLoop.now + Self.patience, call)
     }
 
-    /// The same as a registration, also if it is this broker.
+    /// Like `find`, but responds with the broker's registration, even if it is this broker.
     package func findBroker(_ name: String, _ call: ServiceCall<BrokerRegistration>) {
         find(
             name,
@@ -163,7 +162,7 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
                 guard let broker = metadata.current.brokers[local] else {
                     throw Failure(
                         .coordinatorNotAvailable,
-                        "broker \(local) is about to register; try again in a moment")
+                        "broker \(local) is not registered yet; retry shortly")
                 }
                 return broker
             })
@@ -190,11 +189,11 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
         let image = metadata.current
         guard let partitions = image.topic(named: State.topic)?.partitions, !partitions.isEmpty
         else {
-            let reason = topic.make().map { ": \($0.message)" } ?? "; try again in a moment"
+            let reason = topic.make().map { ": \($0.message)" } ?? "; retry shortly"
             return .notYet(
                 Failure(
                     .coordinatorNotAvailable,
-                    "the topic that \(State.subject) is remembered in has yet to be made" + reason))
+                    "the internal topic \(State.topic) has not been created yet" + reason))
         }
         let number = coordinatingPartition(of: name, count: partitions.count)
         guard let state = partitions[checked: number], let leader = state.leader else {
@@ -202,14 +201,14 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
                 Failure(
                     .coordinatorNotAvailable,
                     "no replica of \(State.topic)-\(number) can coordinate \(State.subject); "
-                        + "try again when one of its brokers is back"))
+                        + "retry when one of its replicas is online"))
         }
         if leader == local {
             return self[number].map { .found(.here($0)) } ?? .notYet(aboutToCoordinate)
         }
         guard let broker = image.brokers[leader] else {
             return .notYet(
-                Failure(.coordinatorNotAvailable, "broker \(leader) is not registered any more"))
+                Failure(.coordinatorNotAvailable, "broker \(leader) is no longer registered"))
         }
         guard mayBeElsewhere else { throw Self.coordinated(by: broker) }
         return .found(.elsewhere(broker))
@@ -218,13 +217,13 @@ package final class Coordinators<State: CoordinatedState>: Sendable {
     private var aboutToCoordinate: Failure {
         Failure(
             .coordinatorLoadInProgress,
-            "broker \(local) is about to coordinate \(State.subject); try again in a moment")
+            "broker \(local) is loading the coordinator of \(State.subject); retry shortly")
     }
 
     static func coordinated(by broker: BrokerRegistration) -> Failure {
         Failure(
             .notCoordinator,
-            "broker \(broker.id) at \(broker.host):\(broker.port) coordinates \(State.subject); go there"
+            "broker \(broker.id) at \(broker.host):\(broker.port) coordinates \(State.subject); retry there"
         )
     }
 }

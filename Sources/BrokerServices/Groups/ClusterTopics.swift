@@ -3,7 +3,7 @@ import Groups
 import HashTreeCollections
 import Metadata
 
-/// The cluster's topics, as the coordinators of groups look at them.
+/// Presents the topics of a metadata image to group coordinators.
 struct ClusterTopics: GroupTopics {
     let image: MetadataImage
 

@@ -8,18 +8,17 @@ import Replicas
 import Synchronization
 import Transactions
 
-/// What a member with a stream is told, on any thread; after `.ended` nothing more.
+/// Receives the events of a member's stream, on any thread; `.ended` is the last.
 package typealias MemberListener = @Sendable (MemberEvent) -> Void
 
-/// The groups of one partition of `__consumer_offsets` during one leader epoch: steps their coordinator, and carries
-/// out what it decides.
+/// Drives the group coordinator of one partition of `__consumer_offsets` during one leader epoch.
 package final class CoordinatedGroups: CoordinatedState {
     package static let topic = InternalTopics.consumerOffsets
     package static let subject = "the group"
 
     package let log: CoordinatorLog
     private(set) var coordinator: GroupCoordinator
-    /// The transactions that may send offsets.
+    /// Verifies the transactions that commit offsets.
     let admission = TransactionAdmission()
     private let environment: CoordinatorEnvironment
     private let calls = CoordinatorCalls<GroupAnswer>()
@@ -50,13 +49,13 @@ package final class CoordinatedGroups: CoordinatedState {
     }
     package func settingsChanged() { step(.settingsChanged(environment.settings)) }
 
-    /// Takes what has happened, whether it can be written down at once or not.
+    /// Applies an input, even if the log is not writable now.
     private func step(_ input: GroupInput, by caller: Principal? = nil) {
         let time = log.time
         take(coordinator.step(input, by: caller, now: time.now, wallClock: time.wallClock))
     }
 
-    /// - Throws: why nothing new is begun at the moment.
+    /// Throws if the log is not writable or too many calls are pending.
     package func perform(
         _ call: ServiceCall<GroupAnswer>, _ input: (CallNumber) -> GroupInput
     ) throws(Failure) {
@@ -66,7 +65,7 @@ package final class CoordinatedGroups: CoordinatedState {
         step(input, by: call.caller.principal)
     }
 
-    /// - Throws: why nothing new is begun at the moment.
+    /// Throws if the log is not writable.
     func join(
         _ request: MemberHeartbeat, of caller: Principal, by stream: MemberStream,
         releasesAtOnce: Bool,
@@ -106,7 +105,7 @@ package final class CoordinatedGroups: CoordinatedState {
 }
 
 extension GroupInput {
-    /// A member says that it lives, and what it has, and nothing else: it is heard also while nothing can be written.
+    /// Whether this is a heartbeat that changes no subscription, which is accepted even while the log is not writable.
     fileprivate var isOnlySignOfLife: Bool {
         if case .classicHeartbeat = self { return true }
         guard case .heartbeat(let member, _) = self, member.epoch > MemberHeartbeat.joining else {
@@ -121,16 +120,16 @@ package typealias GroupPartition = CoordinatorPartition<CoordinatedGroups>
 
 private let streamCount = Atomic<UInt64>(0)
 
-/// What others want of groups, on any thread.
+/// Group operations, callable from any thread.
 extension CoordinatorPartition where State == CoordinatedGroups {
-    /// Hands the coordinator an input, and the call its answer.
+    /// Applies an input to the coordinator, and completes the call with its response.
     package func perform(
         _ call: ServiceCall<GroupAnswer>, _ input: @escaping @Sendable (CallNumber) -> GroupInput
     ) {
         serve(call) { groups throws(Failure) in try groups.perform(call, input) }
     }
 
-    /// Answers with what `body` sees of the groups, once that is committed.
+    /// Responds with the result of `body`, once the state that it saw is committed.
     package func read<Answer>(
         _ call: ServiceCall<Answer>,
         _ body: @escaping @Sendable (GroupCoordinator) throws(Failure) -> Answer
@@ -140,7 +139,7 @@ extension CoordinatorPartition where State == CoordinatedGroups {
         }
     }
 
-    /// Lets a member join, or come back, that is alive until `streamEnded` is called.
+    /// Joins or rejoins a member, which stays alive until `streamEnded` is called.
     package func join(
         _ request: MemberHeartbeat, of caller: Principal, releasesAtOnce: Bool,
         _ listener: @escaping MemberListener
@@ -155,7 +154,7 @@ extension CoordinatorPartition where State == CoordinatedGroups {
         return stream
     }
 
-    /// - Parameter isGone: the member is certainly dead or has left, rather than silent or cut off.
+    /// `isGone` means that the member has certainly died or left, rather than being silent or unreachable.
     package func streamEnded(_ stream: MemberStream, isGone: Bool) {
         withdraw(stream.number) { $0.streamEnded(stream, isGone: isGone) }
     }

@@ -4,13 +4,13 @@ import Essentials
 import Metadata
 package import NodeCore
 
-/// Something that clients do with a consumer group or a share group, and the permissions that it needs (X6).
+/// An operation on a consumer group or a share group, and the permissions that it needs (X6).
 package struct GroupOperation: Sendable {
     let onGroup: AccessOperation
     /// Needed on each topic that the request involves.
     let onTopics: AccessOperation
 
-    /// Joins a group, stays in it, assigns its partitions, or leaves it.
+    /// Joins, heartbeats, assigns partitions, or leaves.
     package static let participate = Self(onGroup: .read, onTopics: .describe)
     /// Receives records through a group, commits offsets, or acknowledges records.
     package static let consume = Self(onGroup: .read, onTopics: .read)
@@ -20,11 +20,11 @@ package struct GroupOperation: Sendable {
     package static let administer = Self(onGroup: .delete, onTopics: .read)
 }
 
-/// What authorization needs to know of a request to a group.
+/// The parts of a group request that authorization depends on.
 package struct GroupAccess: Sendable {
     let operation: GroupOperation
     package let group: String
-    /// The whole request is denied if one of these is.
+    /// The whole request is denied if any of these is.
     package var topics: [TopicReference]
     /// The regular expression that a member subscribes to; empty for none.
     package var pattern: String
@@ -53,7 +53,7 @@ extension Authorizer {
         try require(.subscription(pattern: access.pattern), isNamed: true, of: caller)
     }
 
-    /// Authorizes an operation on one topic of a request that reports errors per topic, and looks the topic up.
+    /// Authorizes and looks up one topic of a request that reports errors per topic.
     func topic(
         _ reference: TopicReference, in image: MetadataImage, for operation: GroupOperation,
         of caller: Caller

@@ -4,11 +4,8 @@ import HashTreeCollections
 package import Metadata
 package import Replicas
 
-/// A consumer group's position in one partition, and the lag that follows from it.
-///
-/// `DescribeGroup` and the lag metrics both use this, so that they agree.
+/// A consumer group's position in one partition, from which `DescribeGroup` and the metrics compute lag.
 package struct GroupPosition: Sendable {
-    /// How far a group is behind in one partition.
     package struct Lag: Sendable, Equatable {
         package var logStartOffset: Offset
         package var highWatermark: Offset
@@ -20,9 +17,8 @@ package struct GroupPosition: Sendable {
     }
 
     package let name: PartitionName
-    /// `nil` if the group has never committed here: it then counts as being at the log start.
+    /// `nil` if the group has never committed here, which counts as the log start offset.
     package var committed: CommittedOffset?
-    /// The member that the partition is assigned to.
     package var member: String?
 
     /// The partitions that a group has committed an offset for or has assigned, sorted by name.
@@ -46,10 +42,10 @@ package struct GroupPosition: Sendable {
         }
     }
 
-    /// The most positions whose leaders are asked at once.
+    /// The most positions that are queried at once.
     package static let batchSize = 500
 
-    /// What the partitions' leaders must be asked for `lags`.
+    /// The offset requests whose responses `lags` needs.
     package static func requests(for positions: some Sequence<GroupPosition>) -> [OffsetRequest] {
         positions.flatMap { position in
             [OffsetQuery.earliest, .latest, .record(at: position.committed?.offset ?? 0)].map {
@@ -75,7 +71,7 @@ package struct GroupPosition: Sendable {
                 let next = max(position.committed?.offset ?? start, start)
                 var lag = Lag(
                     logStartOffset: start, highWatermark: end, records: max(0, end - next))
-                // The number of records is of use even if the next one cannot be read now.
+                // The record lag is useful even if the next record cannot be read now.
                 if lag.records > 0, let timestamp = try? responses[index * 3 + 2].get().timestamp,
                     timestamp >= 0
                 {

@@ -4,8 +4,7 @@ package import Groups
 import NIOCore
 package import NodeCore
 
-/// What this broker does for clients that find coordinators themselves: it serves the groups that it coordinates, and
-/// passes nothing on.
+/// Operations for clients that locate coordinators themselves; nothing is forwarded.
 extension GroupService {
     /// The groups of one partition of `__consumer_offsets`.
     package struct LocalGroups: Sendable {
@@ -13,7 +12,7 @@ extension GroupService {
         package var summaries: Result<[GroupSummary], Failure>
     }
 
-    /// Hands the call to the group's coordinator if that is here; else the caller hears who it is.
+    /// Serves the call if this broker coordinates the group, and otherwise fails it with `NOT_COORDINATOR`.
     package func serveHere<Answer>(
         _ operation: GroupOperation, _ group: String, _ call: ServiceCall<Answer>,
         _ serve: @escaping (GroupPartition, ServiceCall<Answer>) -> Void
@@ -32,9 +31,7 @@ extension GroupService {
         findCoordinator(for: GroupAccess(operation, group), search)
     }
 
-    /// The same for several groups, whose answers come at once and in their order.
-    ///
-    /// - Parameter serve: is called with the place of each group in the list.
+    /// Like `serveHere` for several groups; `serve` gets each group's index, and the results keep that order.
     package func serveAllHere<Answer>(
         _ operation: GroupOperation, _ groups: [String],
         _ call: ServiceCall<[Result<Answer, Failure>]>,
@@ -49,8 +46,8 @@ extension GroupService {
 
     /// Serves a JoinGroup or SyncGroup request, which waits for the other members.
     ///
-    /// Clients choose the rebalance timeout, which may be weeks. The rebalance may take that long, but the request does
-    /// not: the member is told to join again.
+    /// Clients choose the rebalance timeout, which may be weeks. The request times out earlier (X7: no unbounded wait),
+    /// and the member rejoins.
     package func awaitRebalance(
         of group: String, naming topics: @autoclosure () -> [String],
         _ call: ServiceCall<GroupAnswer>, _ input: @escaping @Sendable (CallNumber) -> GroupInput
@@ -76,7 +73,7 @@ extension GroupService {
         serveHere(.participate, group, part) { partition, part in partition.perform(part, input) }
     }
 
-    /// Serves a heartbeat of KIP-848.
+    /// Serves a ConsumerGroupHeartbeat request (KIP-848).
     package func heartbeat(_ member: MemberHeartbeat, _ call: ServiceCall<GroupAnswer>) {
         serveHere(.participate, member.group, call) { [self] partition, call in
             partition.serve(call) { [self] groups throws(Failure) in
@@ -86,7 +83,7 @@ extension GroupService {
         }
     }
 
-    /// Answers with the groups that this broker coordinates.
+    /// Responds with the groups that this broker coordinates.
     package func listLocal(_ call: ServiceCall<[LocalGroups]>) {
         let numbers = leaders.enumerated().filter { $0.element == local }.map { Int32($0.offset) }
         let parts = ServiceCall<[Result<[GroupSummary], Failure>]>(
@@ -108,7 +105,7 @@ extension GroupService {
                 part.fail(
                     Failure(
                         .coordinatorLoadInProgress,
-                        "this broker is about to coordinate some groups; try again in a moment"))
+                        "the group coordinator is loading; retry shortly"))
             }
         }
     }

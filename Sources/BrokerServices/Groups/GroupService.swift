@@ -6,13 +6,13 @@ import HashTreeCollections
 package import Metadata
 package import NodeCore
 
-/// What this broker does for consumer groups.
+/// Authorizes consumer group requests and locates their coordinators.
 package final class GroupService: Sendable {
     package typealias Coordinator = Coordinators<CoordinatedGroups>.Place
 
     package let coordinators: Coordinators<CoordinatedGroups>
     private let authorizer: Authorizer
-    /// The streams of members that clients have opened to this broker.
+    /// The member streams that clients have opened to this broker.
     package let memberStreams = OpenStreams()
 
     package init(coordinators: Coordinators<CoordinatedGroups>, authorizer: Authorizer = Authorizer()) {
@@ -22,7 +22,7 @@ package final class GroupService: Sendable {
 
     package var local: NodeID { coordinators.local }
     package var metadata: BrokerMetadata { coordinators.metadata }
-    /// Who leads each partition of `__consumer_offsets`, by number; `nil` where nobody does.
+    /// The leader of each partition of `__consumer_offsets`, or `nil` if it has none.
     package var leaders: [NodeID?] { coordinators.leaders }
 
     /// Authorizes a request, and responds with the group's coordinator; on the caller's event loop.
@@ -83,7 +83,7 @@ package final class GroupService: Sendable {
     ) throws(Failure) {
         guard authorizer.mode != .off else { return }
         let grants = caller.grants as? Grants
-        // A revocation that the periodic check has not seen yet must not be forgotten.
+        // X7: a revocation that the periodic check has not seen yet must survive the reset of the grants.
         if let denial = grants?.revocation(isResponding: false), denial.status == .permissionDenied
         {
             throw denial
@@ -91,14 +91,14 @@ package final class GroupService: Sendable {
         grants?.removeAll()
         try authorize(GroupAccess(operation, group), of: caller)
         for topic in Set(topics).sorted() {
-            // A member that loses the permission to read must not keep the partitions from others.
+            // A member that loses the read permission must release its partitions to the others.
             let reads = authorizer.allows(.read, .topic(topic), to: caller)
             try authorizer.require(
                 reads ? .read : operation.onTopics, .topic(topic), isNamed: false, of: caller)
         }
     }
 
-    /// Checks that the caller may learn of topics that other members use, where they cannot be left out.
+    /// X8: checks that the caller may describe other members' topics, where a response cannot omit them.
     package func authorize(disclosureOf topics: @autoclosure () -> [String], to caller: Caller)
         throws(Failure)
     {
@@ -109,10 +109,9 @@ package final class GroupService: Sendable {
         }
     }
 
-    /// Describes a group for Kafka's protocol; returns `nil` if it does not exist.
+    /// Describes a group for the Kafka protocol; returns `nil` if it does not exist.
     ///
-    /// As in Kafka, a group of KIP-848 is described only if all its topics may be, and the data of a classic group
-    /// is opaque.
+    /// As in Kafka, a KIP-848 group requires permission to describe all its topics; a classic group's data is opaque.
     package func describe(_ group: String, at coordinator: GroupCoordinator, for caller: Caller)
         throws(Failure) -> GroupDescription?
     {
@@ -129,7 +128,7 @@ package final class GroupService: Sendable {
 
     package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
 
-    /// Whether a list of groups tells the caller of this one.
+    /// Whether the caller may see the group in a listing.
     package func isListed(_ group: String, for caller: Caller) -> Bool {
         authorizer.allows(.describe, .cluster, to: caller)
             || authorizer.allows(.describe, .group(group), to: caller)

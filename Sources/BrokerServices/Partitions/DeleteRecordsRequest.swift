@@ -5,13 +5,13 @@ import NIOCore
 package import NodeCore
 package import Replicas
 
-/// Removes records from a partition; the answer is its new log start offset.
+/// Deletes records from a partition; the response is the new log start offset.
 package struct DeleteRecordsRequest: PartitionRequest {
     package static let isRefusedWhenFenced = false
     package static let operation = AccessOperation.delete
 
     package var partition: PartitionName
-    /// The first offset that stays; `nil` for the end of what is committed.
+    /// The first offset to keep; `nil` for the high watermark.
     package var before: Offset?
     /// How long to wait for the other replicas.
     package var timeout: Duration

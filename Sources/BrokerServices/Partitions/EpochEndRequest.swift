@@ -6,18 +6,16 @@ package import NodeCore
 package import Replicas
 import Storage
 
-/// Asks where the records of a leader epoch end, by which a reader finds out whether what it has read was truncated
-/// (KIP-320).
+/// Asks for the end offset of a leader epoch, so that a consumer can detect log truncation (KIP-320).
 ///
-/// Only those ask who look for leaders themselves.
+/// Never forwarded: only clients that locate leaders themselves send it.
 package struct EpochEndRequest: PartitionRequest {
     package static let isRefusedWhenFenced = true
     package static let operation = AccessOperation.describe
 
     package var partition: PartitionName
-    /// That of the last record which the reader has.
+    /// The leader epoch of the consumer's last record.
     package var epoch: LeaderEpoch
-    /// The leader epoch that the reader knows.
     package var currentLeaderEpoch: LeaderEpoch?
 
     package init(partition: PartitionName, epoch: LeaderEpoch, currentLeaderEpoch: LeaderEpoch? = nil) {
@@ -36,7 +34,7 @@ package struct EpochEndRequest: PartitionRequest {
                     }
                     try replica.check(currentLeaderEpoch, against: leaderEpoch)
                     let end = log.endOffset(for: epoch)
-                    // Nothing is left of so old an epoch: its end is where the log begins.
+                    // The log has no epoch this old, so the epoch ends at the log start offset.
                     return LogEnd(
                         epoch: end.epoch == .none ? epoch : end.epoch, offset: end.endOffset)
                 })
@@ -47,6 +45,6 @@ package struct EpochEndRequest: PartitionRequest {
         to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<LogEnd>
     ) {
         call.fail(
-            Failure(.notLeaderOrFollower, "broker \(leader.id) leads \(partition); ask there"))
+            Failure(.notLeaderOrFollower, "broker \(leader.id) leads \(partition); retry there"))
     }
 }

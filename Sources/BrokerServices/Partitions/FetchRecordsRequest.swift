@@ -5,31 +5,29 @@ import NIOCore
 package import NodeCore
 package import Replicas
 
-/// Reads committed batches from a partition, and waits for them if it may (KIP-74).
+/// Reads committed batches from a partition, optionally waiting for them (KIP-74).
 package struct FetchRecordsRequest: PartitionRequest {
     package static let isRefusedWhenFenced = true
     package static let operation = AccessOperation.read
 
     package var partition: PartitionName
     package var offset: Offset
-    /// The answer waits for so many bytes, as long as there is time; with 0 it only waits for the replica to know of
-    /// what the reader has read elsewhere.
+    /// The bytes to wait for, up to `maxWait`; with 0 the fetch waits only for the replica to reach `offset`.
     package var minBytes = 1
-    /// `nil` leaves it to the broker.
+    /// `nil` for the broker's default.
     package var maxBytes: Int?
     package var maxWait = Duration.zero
-    /// The leader epoch that the reader knows.
     package var currentLeaderEpoch: LeaderEpoch?
-    /// The leader epoch of the last record that the reader has, before `offset`.
+    /// The leader epoch of the consumer's last record before `offset`.
     package var lastReadEpoch: LeaderEpoch?
     package var isolation = ReadIsolation.uncommitted
-    /// Where the reader is, if it is to be told of a replica there.
+    /// The consumer's rack; if set, the leader may name a preferred read replica.
     package var rack = ""
-    /// Whether a replica that follows is to serve it, too (KIP-392).
+    /// Whether a follower may serve the fetch (KIP-392).
     package var fromReplica = false
-    /// Nothing is answered before everything below is known to be committed.
+    /// The fetch waits until the replica's high watermark reaches this offset.
     package var minHighWatermark: Offset?
-    /// Whether the read waits if the memory for answers is used up; else the answer is empty then.
+    /// Whether to wait when response memory is exhausted, instead of responding with no records.
     package var waitsForMemory = true
 
     package init(partition: PartitionName, offset: Offset, minBytes: Int = 1, maxBytes: Int? = nil, maxWait: Duration = Duration.zero, currentLeaderEpoch: LeaderEpoch? = nil, lastReadEpoch: LeaderEpoch? = nil, isolation: ReadIsolation = ReadIsolation.uncommitted, rack: String = "", fromReplica: Bool = false, minHighWatermark: Offset? = nil, waitsForMemory: Bool = true) {

@@ -2,10 +2,9 @@ import Essentials
 import Replicas
 import Storage
 
-/// What a reader says of the records that it has already, before the offset that it asks for.
+/// A consumer's fetch offset and the leader epoch of its last record, used to detect truncation.
 struct LastRead: Sendable {
     let offset: Offset
-    /// The leader epoch of the last of them.
     let epoch: LeaderEpoch
 
     init?(_ request: FetchRecordsRequest) {
@@ -14,28 +13,26 @@ struct LastRead: Sendable {
         self.epoch = epoch
     }
 
-    /// Whether a log has these records too.
-    ///
-    /// - Parameter end: where the log's records of `epoch` end, or those of the next older one that it has.
+    /// Whether a log contains the fetched records, given its end offset for `epoch` or the closest older epoch.
     func isIn(logWithEpochEnd end: Offset) -> Bool { offset <= end }
 }
 
 extension Replica {
-    /// P20: a reader learns of truncation instead of getting other records.
+    /// P20: a consumer learns of truncation instead of getting other records.
     ///
-    /// - Throws: `OFFSET_OUT_OF_RANGE` when a leader's log does not have the records that were read, and
-    ///   `OFFSET_NOT_AVAILABLE` when a follower's does not: that one may still have to be cut.
+    /// - Throws: `OFFSET_OUT_OF_RANGE` if a leader's log lacks the fetched records, and `OFFSET_NOT_AVAILABLE` if a
+    ///   follower's does, since the follower may have yet to truncate.
     func check(_ lastRead: LastRead?) throws(Failure) {
         guard let lastRead, let log else { return }
         let (epoch, end) = log.endOffset(for: lastRead.epoch)
         guard leader != nil else {
-            // A follower that lacks the epoch may have other records there, which a leader without them has ended.
+            // A follower that lacks the epoch may have divergent records at these offsets.
             guard epoch == lastRead.epoch, lastRead.isIn(logWithEpochEnd: end) else {
                 throw Failure(
                     .offsetNotAvailable,
                     "the replica of \(name) on broker \(environment.nodeID) does not have the records of"
-                        + " leader epoch \(lastRead.epoch) that were read before offset"
-                        + " \(lastRead.offset); go on at the leader",
+                        + " leader epoch \(lastRead.epoch) that were fetched before offset"
+                        + " \(lastRead.offset); fetch from the leader",
                     currentLeader: currentLeader)
             }
             return
@@ -43,8 +40,8 @@ extension Replica {
         guard !lastRead.isIn(logWithEpochEnd: end) else { return }
         throw Failure(
             .offsetOutOfRange,
-            "records of \(name) that were read before offset \(lastRead.offset) were lost since, when a"
-                + " replica without them was elected: there is nothing of leader epoch \(lastRead.epoch)"
-                + " from offset \(end) on; read again from there or earlier")
+            "records of \(name) that were fetched before offset \(lastRead.offset) were lost when a"
+                + " replica without them was elected: leader epoch \(lastRead.epoch) now ends"
+                + " at offset \(end); resume from that offset or earlier")
     }
 }

@@ -5,14 +5,13 @@ import NIOCore
 package import NodeCore
 package import Replicas
 
-/// Asks which offset a position in a partition stands for.
+/// Looks up an offset in a partition, like Kafka's ListOffsets.
 package struct OffsetRequest: PartitionRequest {
     package static let isRefusedWhenFenced = true
     package static let operation = AccessOperation.describe
 
     package var partition: PartitionName
     package var query: OffsetQuery
-    /// The leader epoch that the caller knows.
     package var currentLeaderEpoch: LeaderEpoch?
     package var isolation = ReadIsolation.uncommitted
 

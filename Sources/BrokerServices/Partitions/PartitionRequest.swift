@@ -5,33 +5,28 @@ import NIOCore
 package import NodeCore
 package import Replicas
 
-/// Something that a partition's leader is asked for.
-///
-/// Each is a value with its own file: what is asked, what the leader does here, and how the leader on another
-/// broker is asked.
+/// A request that a partition's leader serves, locally or after forwarding.
 package protocol PartitionRequest: Sendable {
     associatedtype Answer: Sendable
 
-    /// A broker that the controller has fenced refuses to serve it, though its metadata may not yet name
-    /// another leader.
+    /// Whether a fenced broker rejects the request, even if its metadata does not name a new leader yet.
     static var isRefusedWhenFenced: Bool { get }
 
-    /// What the caller has to be allowed to do with the topic.
+    /// The permission that the caller needs on the topic (X6).
     static var operation: AccessOperation { get }
 
     var partition: PartitionName { get }
 
-    /// The transactional id that the caller has to be allowed to write with, if any.
+    /// The transactional id on which the caller needs the write permission, if any.
     var transactionalID: String? { get }
 
-    /// A replica here that follows serves it as well as the leader.
+    /// Whether a local follower may serve the request too.
     var isForFollowers: Bool { get }
 
-    /// Has `replica`, which leads unless the request is for followers, answer `call`; on the caller's event loop.
+    /// Serves the request on `replica`, the leader unless `allowsFollower`; on the caller's event loop.
     func serve(
         on replica: Replica, in service: PartitionService, _ call: ServiceCall<Answer>)
 
-    /// Has the leader on another broker answer `call`.
     func pass(
         to leader: BrokerRegistration, by peers: any LeaderPeers, _ call: ServiceCall<Answer>)
 }
@@ -40,11 +35,11 @@ extension PartitionRequest {
     package var isForFollowers: Bool { false }
     package var transactionalID: String? { nil }
 
-    /// It changes what is in the partition, which clients may not do to internal topics.
+    /// Whether the request modifies the partition, which clients may not do to internal topics.
     static var changesRecords: Bool { operation == .write || operation == .delete }
 }
 
-/// A partition as clients name it.
+/// A partition identified by topic name, as clients do.
 package struct PartitionName: Hashable, Sendable, CustomStringConvertible {
     package var topic: String
     package var partition: Int32
@@ -57,9 +52,7 @@ package struct PartitionName: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "\(topic)-\(partition)" }
 }
 
-/// Asks other brokers, as the leaders of partitions, what this one was asked.
-///
-/// The answer goes to the call. Nobody passes it on a second time.
+/// Forwards requests to partition leaders on other brokers, which never forward them again.
 package protocol LeaderPeers: TransactionPeers {
     func describeProducers(
         _ request: ProducersRequest, at leader: BrokerRegistration,

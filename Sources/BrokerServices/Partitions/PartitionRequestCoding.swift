@@ -12,7 +12,7 @@ import Transactions
 // Encodes the requests that `BrokerPeers` forwards to a partition's leader, and decodes the leader's responses.
 
 extension ProduceRequest {
-    /// The compact form of the request, for another broker.
+    /// The request in its compact wire form.
     var pieces: [ByteBuffer] {
         var head = ByteBuffer()
         head.writeProtobufHead(1, length: partition.topic.utf8.count)
@@ -38,10 +38,9 @@ extension ProduceRequest {
 }
 
 extension ProduceOutcome {
-    /// Another broker's answer.
     init(_ response: WireProduceResponse) throws(Failure) {
         guard let result = response.results.first else {
-            throw Failure(.unknownServerError, "the leader's answer is empty")
+            throw Failure(.unknownServerError, "the leader's response is empty")
         }
         self.init(
             baseOffset: result.hasBaseOffset ? Offset(result.baseOffset) : Offset(-1),
@@ -50,7 +49,7 @@ extension ProduceOutcome {
 }
 
 extension WireFetchRequest {
-    /// The request for another broker, which answers in the compact form.
+    /// Asks for the response in its compact form.
     init(_ request: FetchRecordsRequest) {
         self.init()
         topic = request.partition.topic
@@ -69,7 +68,6 @@ extension WireFetchRequest {
 }
 
 extension FetchOutcome {
-    /// Another broker's answer.
     init(_ response: WireFetchResponse) {
         self.init(
             batches: ByteBuffer(bytes: response.recordBatches),
@@ -88,7 +86,7 @@ extension FetchOutcome {
         }
     }
 
-    /// The leader epoch of the last of these records that lies before `offset`.
+    /// The leader epoch of the last record before `offset`.
     package func leaderEpoch(before offset: Offset) -> LeaderEpoch? {
         var epoch: LeaderEpoch?
         var index = batches.readerIndex
@@ -101,12 +99,11 @@ extension FetchOutcome {
         return epoch
     }
 
-    /// The records that are not shown.
+    /// The records that a read_committed consumer skips.
     package var abortedRecords: AbortedRecords { AbortedRecords(aborted) }
 }
 
 extension WireListOffsetsRequest {
-    /// The request for another broker.
     init(_ request: OffsetRequest) {
         self.init()
         topic = request.partition.topic
@@ -124,7 +121,6 @@ extension WireListOffsetsRequest {
 }
 
 extension OffsetOutcome {
-    /// Another broker's answer.
     init(_ wire: WireListOffsetsResponse) {
         self.init(
             offset: wire.hasOffset ? Offset(wire.offset) : nil,
@@ -135,7 +131,6 @@ extension OffsetOutcome {
 }
 
 extension WireSearchRequest {
-    /// The request for another broker.
     init(_ request: SearchRequest) {
         self.init()
         topic = request.partition.topic
@@ -159,7 +154,6 @@ extension WireSearchRequest {
 }
 
 extension SearchOutcome {
-    /// Another broker's answer.
     init(_ wire: WireSearchResponse) {
         self.init(
             hits: wire.hits.map { hit in
@@ -179,7 +173,6 @@ extension SearchOutcome {
 }
 
 extension WireDeleteRecordsRequest {
-    /// The request for another broker.
     init(_ request: DeleteRecordsRequest) {
         self.init()
         topic = request.partition.topic
@@ -206,7 +199,7 @@ extension WireRecord {
 }
 
 extension WirePayload {
-    /// `text` where the bytes are valid UTF-8, else `bytes`.
+    /// Uses `text` if the bytes are valid UTF-8, and `bytes` otherwise.
     fileprivate init(stored bytes: ByteBuffer) {
         self.init()
         if let text = String(validating: bytes.readableBytesView, as: UTF8.self) {
@@ -216,7 +209,7 @@ extension WirePayload {
         }
     }
 
-    /// `nil` for none, and for `json`, whose bytes depend on who writes it.
+    /// `nil` for no payload, and for `json`, whose bytes depend on the encoder.
     package var storedBytes: ByteBuffer? {
         switch form {
         case .text(let text)?: ByteBuffer(string: text)

@@ -8,20 +8,19 @@ package import Replicas
 import Storage
 
 extension PartitionService {
-    /// Where this broker is, for leaders that are to name a replica near to it.
+    /// This broker's rack, which it sends to leaders to get a nearby replica.
     package var rack: String { metadata.current.brokers[local]?.rack ?? "" }
 
-    /// The replica from which this broker reads for others when a leader has named one: its own, if that is in sync.
+    /// The replica to fetch from on a client's behalf: the local one if it is in sync, else the one the leader named.
     package func nearest(of partition: PartitionName, named replica: NodeID) -> NodeID {
         let known = metadata.current.topic(named: partition.topic)?
             .partitions[checked: partition.partition]
         return known?.isr.contains(local) == true ? local : replica
     }
 
-    /// The answer for a reader that is better served by another replica; `nil` if it is to be served here.
+    /// Returns a response that names a preferred read replica, or `nil` to serve the fetch here.
     ///
-    /// On the replica's event loop. Only readers that tell their rack are sent anywhere: others may not know that there
-    /// is such an answer.
+    /// Runs on the replica's event loop. Only consumers that send a rack are redirected: others may not support it.
     package func redirection(
         of request: FetchRecordsRequest, from replica: Replica, for connection: ObjectIdentifier
     ) -> FetchOutcome? {
@@ -33,7 +32,7 @@ extension PartitionService {
             )
             try replica.check(LastRead(request))
         } catch {
-            // The reader is to hear of this from the leader.
+            // The leader's fetch reports this error.
             return nil
         }
         let image = metadata.current

@@ -6,20 +6,19 @@ import Metadata
 package import NodeCore
 package import Replicas
 
-/// What this broker does for clients with partitions: the rule "here, or at the leader, or say who leads".
+/// Routes partition requests: serves them locally, forwards them to the leader, or names the leader.
 package final class PartitionService: Sendable {
     package let local: NodeID
     package let metadata: BrokerMetadata
     package let replicas: ReplicaManager
     private let authorizer: Authorizer
-    /// What this broker knows of its own place, at any time.
     package let standing: @Sendable () -> BrokerStanding
-    /// Confirms that records may be written in a transaction; without it none are.
+    /// Verifies transactional writes; if `nil`, they are rejected.
     let transactions: TransactionService?
     private let peers: any LeaderPeers
-    /// `fetch.max.bytes` of this broker's file: the most that one answer holds, whatever is asked for.
+    /// The statically configured `fetch.max.bytes`, which caps every fetch response.
     private let maxFetchBytes: Int
-    /// `replica.selector` of the same file.
+    /// The statically configured `replica.selector`.
     let replicaSelector: ReplicaSelectorPolicy
 
     private static let defaultFetchBytes = 1 << 20
@@ -42,14 +41,13 @@ package final class PartitionService: Sendable {
         self.standing = standing
     }
 
-    /// Serves the request here, or passes it on to the partition's leader if the call allows that; else the
-    /// caller hears who leads.
+    /// Serves the request, forwards it if the call allows that, or fails with the current leader.
     ///
-    /// On the caller's event loop.
+    /// Must be called on the caller's event loop.
     package func perform<Request: PartitionRequest>(
         _ request: Request, _ call: ServiceCall<Request.Answer>
     ) {
-        // What nobody waits for any more is not begun: a write would come as a surprise.
+        // Skip a cancelled request: the client no longer expects the write to happen.
         guard !call.isOver else { return }
         let image = metadata.current
         do throws(Failure) {
@@ -71,7 +69,7 @@ package final class PartitionService: Sendable {
         }
     }
 
-    /// Refuses what the access rules do not allow, before the caller learns whether there is such a topic.
+    /// X6: checks the ACLs for both protocols, before the caller can learn whether the topic exists.
     func authorize<Request: PartitionRequest>(_ request: Request, of caller: Caller) throws(Failure)
     {
         if let id = request.transactionalID {
@@ -90,12 +88,9 @@ package final class PartitionService: Sendable {
     /// Changes whenever `authorize` may decide differently than before.
     package var accessVersion: Int { authorizer.version }
 
-    /// Performs requests to any number of partitions as one call.
+    /// Performs requests to any number of partitions as one call, and responds with their results in order.
     ///
-    /// Each is served where its partition is led, and the call gets all their answers at once, in the order of
-    /// the requests.
-    ///
-    /// - Parameter batchSize: so many start at once. A call that is made later may overtake the others.
+    /// - Parameter batchSize: how many requests start at once. A later call may overtake the rest.
     package func performAll<Request: PartitionRequest>(
         _ requests: [Request], batchSize: Int = ServiceCall<Void>.partsPerBatch,
         _ call: ServiceCall<[Result<Request.Answer, Failure>]>
@@ -105,9 +100,7 @@ package final class PartitionService: Sendable {
         }
     }
 
-    /// The replica here that serves the request, for somebody who makes it again and again.
-    ///
-    /// - Throws: who leads, if that is another broker.
+    /// Returns the local replica that serves a repeated request; throws with the current leader if there is none.
     package func replica(for request: some PartitionRequest, of caller: Caller) throws(Failure) -> Replica {
         try authorize(request, of: caller)
         let image = metadata.current
@@ -118,7 +111,7 @@ package final class PartitionService: Sendable {
         }
     }
 
-    /// Has a certain replica serve somebody who leaves it to this broker where to read.
+    /// Fetches from a specific replica, for a client that lets this broker choose where to read.
     package func fetch(
         _ request: FetchRecordsRequest, from replica: NodeID, _ call: ServiceCall<FetchOutcome>
     ) {
@@ -135,9 +128,7 @@ package final class PartitionService: Sendable {
         }
     }
 
-    /// How many bytes the answer to a fetch may hold.
-    ///
-    /// - Parameter wanted: what the reader asks for; `nil` if it leaves that to the broker.
+    /// The size limit of a fetch response; `wanted` is the consumer's limit, if it has one.
     package func fetchBytes(wanted: Int?) -> Int {
         min(
             wanted ?? Self.defaultFetchBytes,
@@ -145,16 +136,14 @@ package final class PartitionService: Sendable {
                 ?? maxFetchBytes)
     }
 
-    // MARK: Who leads
+    // MARK: Routing
 
     private enum Route {
         case here(Replica)
         case elsewhere(NodeID)
     }
 
-    /// Where a request belongs, by the metadata that this broker has.
-    ///
-    /// - Throws: when topic or partition are unknown, or the partition has no leader.
+    /// Routes a request by this broker's metadata; throws if the partition is unknown or has no leader.
     private func route<Request: PartitionRequest>(
         _ request: Request, in image: MetadataImage
     ) throws(Failure) -> Route {
@@ -172,7 +161,7 @@ package final class PartitionService: Sendable {
             throw Failure(
                 .leaderNotAvailable,
                 "partition \(name) has no leader while its in-sync replicas "
-                    + "\(state.isr) are down; try again when one is back")
+                    + "\(state.isr) are down; retry when one is online")
         }
         if leader != local, !request.isForFollowers || !state.replicas.contains(local) {
             return .elsewhere(leader)
@@ -180,14 +169,14 @@ package final class PartitionService: Sendable {
         guard let replica = replicas.replica(topic: name.topic, partition: name.partition) else {
             throw Failure(
                 .leaderNotAvailable,
-                "broker \(local) is about to serve \(name); try again in a moment")
+                "broker \(local) is still opening its replica of \(name); retry shortly")
         }
-        // The controller's word may be here before the metadata that name the new leader.
+        // C3: a fenced broker leads nothing. It may learn that before the metadata names the new leader.
         if Request.isRefusedWhenFenced, standing().isFenced {
             throw Failure(
                 .notLeaderOrFollower,
-                "broker \(local) is fenced and serves \(name) no more; refresh the metadata"
-                    + " and go to its leader")
+                "broker \(local) is fenced and no longer serves \(name); refresh the metadata"
+                    + " and retry at the leader")
         }
         return .here(replica)
     }
@@ -198,14 +187,14 @@ package final class PartitionService: Sendable {
             "there is no topic '\(name)'; create it with: millrace topic create \(name)")
     }
 
-    /// The refusal for a caller that must find the leader itself.
+    /// The error for a caller that locates leaders itself.
     private static func notLeader(
         _ partition: PartitionName, leader: NodeID, image: MetadataImage
     ) -> Failure {
         let address = image.brokers[leader].map { " at \($0.host):\($0.port)" } ?? ""
         return Failure(
             .notLeaderOrFollower,
-            "broker \(leader)\(address) leads \(partition); refresh the metadata and go there",
+            "broker \(leader)\(address) leads \(partition); refresh the metadata and retry there",
             currentLeader: image.leader(of: partition))
     }
 }
@@ -223,7 +212,7 @@ extension MetadataImage {
 }
 
 extension RandomAccessCollection where Index == Int {
-    /// The element at an index that came from outside; `nil` when there is none.
+    /// The element at an untrusted index, or `nil` if it is out of range.
     package subscript(checked index: Int32) -> Element? {
         index >= 0 && Int(index) < count ? self[Int(index)] : nil
     }

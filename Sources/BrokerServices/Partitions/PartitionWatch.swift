@@ -3,22 +3,20 @@ package import NIOCore
 import NodeCore
 package import Replicas
 
-/// Tells a reader once that there may be more to read in a partition, or that its replica has another role.
+/// Notifies a consumer once when a partition may have new records, or its replica has changed role.
 ///
-/// By this a reader of thousands of partitions need not look at those where nothing happens.
+/// This spares a consumer of thousands of partitions from polling the idle ones.
 ///
-/// `@unchecked Sendable`: `body` is touched on the reader's event loop only, and `token` on the replica's.
+/// `@unchecked Sendable`: `body` is used only on the consumer's event loop, and `token` on the replica's.
 package final class PartitionWatch: @unchecked Sendable {
     private let replica: Replica
     private let eventLoop: any EventLoop
     private var body: (() -> Void)?
     private var token: WaitToken?
 
-    /// - Parameters:
-    ///   - offset: where the reader is.
-    ///   - outcome: what it has found there; news is what that does not have.
-    ///   - eventLoop: the reader's.
-    ///   - body: called once on that loop, in one of its later turns, unless the watch is cancelled.
+    /// Watches for changes since `outcome`, the result of a fetch at `offset`.
+    ///
+    /// Unless the watch is cancelled, `body` is called once, asynchronously, on the consumer's `eventLoop`.
     package init(
         of replica: Replica, from offset: Offset, after outcome: FetchOutcome,
         on eventLoop: any EventLoop, _ body: @escaping () -> Void
@@ -32,7 +30,7 @@ package final class PartitionWatch: @unchecked Sendable {
     }
 
     private func begin(beyond end: Offset, in epoch: LeaderEpoch) {
-        // The role in which the replica was read may have ended since.
+        // The replica's role may have changed since the fetch.
         guard replica.servingEpoch(byFollower: true) == epoch else { return fire() }
         token = replica.whenReadable(beyond: end) { self.fire() }
     }
@@ -45,10 +43,10 @@ package final class PartitionWatch: @unchecked Sendable {
         }
     }
 
-    /// On the reader's event loop.
+    /// Must be called on the consumer's event loop.
     package func cancel() { Self.cancel([self]) }
 
-    /// Cancels many with few calls to other event loops.
+    /// Cancels many watches with one hop to each event loop.
     package static func cancel(_ watches: [PartitionWatch]) {
         for watch in watches { watch.body = nil }
         for group in Dictionary(

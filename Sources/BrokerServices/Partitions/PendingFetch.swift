@@ -3,30 +3,29 @@ import NIOCore
 package import NodeCore
 package import Replicas
 
-/// One fetch that waits until enough committed bytes are there, or its time is up (KIP-74).
+/// A fetch that waits until enough bytes are committed or its deadline passes (KIP-74).
 ///
-/// It also ends when its reader has to hear that no controller confirms this broker any more, so that a reader may
-/// wait for long without being misled. For the same reason a follower lets nobody wait when it may not hear of what
-/// comes next. Lives on its replica's event loop once started.
+/// It completes early if the broker is fenced or loses its controller, or if a follower may be stale, so that a long
+/// poll never hides a lost leadership.
 package final class PendingFetch: WaitingFetch, @unchecked Sendable {
-    // Sendable: but for `init`, used on the replica's event loop only.
+    // Sendable: after `init`, used only on the replica's event loop.
 
     private let replica: Replica
     private let request: FetchRecordsRequest
     private let maxBytes: Int
     private let lastRead: LastRead?
-    /// `nil` waits as long as it takes.
+    /// `nil` waits indefinitely.
     private let maxWait: Duration?
     private let owner: ObjectIdentifier
     private let standing: @Sendable () -> BrokerStanding
     private let completion: @Sendable (Result<FetchOutcome, Failure>) -> Void
     private var phase = Phase.new
-    /// The time is up: the next read is answered, whatever it brings.
+    /// Once set, the next read completes the fetch, whatever it returns.
     private var isExpired = false
     private var end = MonotonicTime.distantFuture
-    /// When the fetch has to be looked at, unless something happens earlier.
+    /// When the fetch expires unless it is woken earlier.
     package private(set) var deadline = MonotonicTime.distantFuture
-    /// How long there was nothing to do, and since when that is so now.
+    /// The total time spent waiting, and the start of the current wait.
     private var idleTime = Duration.zero
     private var idleSince: MonotonicTime?
 
@@ -34,29 +33,23 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         case new
         case reading(ReplicaRead)
         case waiting(WaitToken, for: Lack)
-        /// Answered, or given up.
+        /// Completed or cancelled.
         case done
     }
 
-    /// What a fetch waits for.
     private enum Lack {
-        /// There is not enough to read yet.
+        /// Fewer than `minBytes` are available.
         case records
-        /// The reader wants to know more to be committed than this replica does.
+        /// The replica's high watermark is below the request's `minHighWatermark`.
         case highWatermark
-        /// The reader comes from a replica that knew more to be committed than this follower does.
+        /// The follower's high watermark is below the fetch offset, which the consumer reached on another replica.
         case position
     }
 
-    /// How long a follower may take to hear of what its reader has read elsewhere.
-    ///
-    /// It is milliseconds as a rule.
+    /// How long a follower may take to reach the fetch offset; it usually takes milliseconds.
     private static let patience = Duration.milliseconds(500)
 
-    /// - Parameters:
-    ///   - waitsForever: it waits as long as it takes, whatever the request says.
-    ///   - owner: the connection that the answer goes to.
-    ///   - standing: what this broker knows of its own place, at any time.
+    /// `waitsForever` overrides the request's `maxWait`; `owner` is the connection that gets the response.
     package init(
         _ request: FetchRecordsRequest, from replica: Replica, maxBytes: Int,
         waitsForever: Bool = false, owner: ObjectIdentifier,
@@ -81,23 +74,20 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         attempt()
     }
 
-    /// Whether the reader is to be answered now, even without records.
     package func isOver(now: MonotonicTime) -> Bool {
         if now >= deadline { return true }
         let standing = standing()
-        // A reader that wants a certain high watermark, and no smaller one, has time.
+        // A fetch with `minHighWatermark` cannot get stale data, so it may keep waiting.
         if case .waiting(_, for: .highWatermark) = phase { return standing.isFenced }
         return standing.isFenced || standing.unconfirmedTime > .zero
             || replica.doubt(now: now, isUnconfirmed: false) != nil
     }
 
-    /// Answers with what there is.
     package func expire() {
         isExpired = true
         attempt()
     }
 
-    /// Nobody wants the answer any more.
     package func cancel() {
         switch phase {
         case .new, .done: break
@@ -114,7 +104,7 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
 
     private func attempt() {
         switch phase {
-        // What is being read is answered when it is there, be the time up or not.
+        // A running read completes the fetch, even past the deadline.
         case .reading, .done: return
         case .waiting(let token, _): token.cancel()
         case .new: break
@@ -138,8 +128,9 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
         read.start()
     }
 
-    /// Up to where more has to be committed, as far as the replica knows, before anything is read; `nil` if that
-    /// is so (P21: never older data than asked for).
+    /// Returns the high watermark that the replica must reach before reading, or `nil` if it has.
+    ///
+    /// P21: a follower serves the minimum offset, waits, or fails at the deadline; it never returns older data.
     private func missing() throws(Failure) -> (Lack, Offset)? {
         let committedEnd = try replica.committedEnd(
             byFollower: request.fromReplica, currentLeaderEpoch: request.currentLeaderEpoch)
@@ -147,9 +138,9 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
             guard !isExpired else {
                 throw Failure(
                     .requestTimedOut,
-                    "broker \(replica.environment.nodeID) knows only what is below offset \(committedEnd)"
-                        + " of \(replica.name) to be committed, and has not heard of more up to"
-                        + " \(wanted) in time; wait for longer, or ask another replica")
+                    "the high watermark of \(replica.name) on broker \(replica.environment.nodeID)"
+                        + " is \(committedEnd), and did not reach \(wanted) in time;"
+                        + " wait longer, or fetch from another replica")
             }
             return (.highWatermark, wanted)
         }
@@ -173,12 +164,12 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
 
     private func judge(_ result: Result<FetchOutcome, Failure>) {
         guard case .success(let outcome) = result else { return finish(result) }
-        // What ends before all that may be read is all that fits: waiting brings no more of it.
+        // A read that stopped before the readable end has hit `maxBytes`, so waiting would add nothing.
         let end = outcome.end ?? request.offset
         if isExpired || outcome.batches.readableBytes >= min(request.minBytes, maxBytes)
             || end > request.offset && end < outcome.lastStableOffset ?? outcome.highWatermark
         {
-            // The reader must not take the end of an old copy for that of the partition.
+            // The consumer must not mistake the end of a stale replica for the end of the partition.
             if outcome.end == nil,
                 let doubt = replica.doubt(
                     now: replica.shard.now, isUnconfirmed: standing().unconfirmedTime > .zero)
@@ -203,8 +194,8 @@ package final class PendingFetch: WaitingFetch, @unchecked Sendable {
                 .failure(
                     Failure(
                         .notLeaderOrFollower,
-                        "this broker is fenced and leads nothing any more; refresh the metadata and go to"
-                            + " the partition's leader")))
+                        "this broker is fenced and no longer leads any partition; refresh the metadata"
+                            + " and retry at the leader")))
         }
         completion(
             result.map { outcome in

@@ -14,7 +14,7 @@ package struct ProduceRequest: PartitionRequest {
     package static let defaultTimeout = PendingWrite.defaultTimeout
 
     package var partition: PartitionName
-    /// Whole batches, as they are stored.
+    /// Complete batches in their on-disk format.
     package var batches: ByteBuffer
     package var acks = Acknowledgement.all
     /// How long to wait for `acks`.
@@ -49,6 +49,7 @@ package struct ProduceRequest: PartitionRequest {
                         + " both and are marked as transactional")
             }
             replica.eventLoop.runNow {
+                // T9: append only once the coordinator confirms that the partition is in the open transaction.
                 replica.enlist(producer, of: id) { entry, confirmation in
                     transactions.enlist(entry, adds: terms.addsPartition, confirmation)
                 } then: { refusal in
@@ -62,7 +63,7 @@ package struct ProduceRequest: PartitionRequest {
         }
     }
 
-    /// Whose transaction the records are in; `nil` if the batches are in none, or in several.
+    /// The producer of the transaction; `nil` unless all batches are transactional and from one producer.
     private var transactionalProducer: ProducerEpoch? {
         get throws(RecordError) {
             if let producer = terms.producer { return producer }

@@ -1,18 +1,19 @@
 package import Essentials
 package import NIOCore
 
-/// Whom a broker asks for a partition's records, on behalf of a client that leaves that to it.
+/// Chooses the replica from which a broker fetches a partition on a client's behalf.
 ///
-/// It is the leader, until that names a replica that is nearer to this broker: see `ReplicaSelection`. Whatever the
-/// replica refuses, the leader is asked for from where the client is, and about a replica again after ever longer pauses.
+/// It uses the leader until the leader names a preferred read replica (see `ReplicaSelection`). If that replica fails,
+/// it returns to the leader, and asks for a replica again with exponential backoff.
 package struct RelayedRoute {
     package enum Step: Equatable {
-        /// - asks: the leader is told where this broker is, and may name a replica in place of records.
+        /// If `asks`, the fetch carries this broker's rack, and the leader may name a replica instead of returning
+        /// records.
         case leader(asks: Bool)
         case replica(NodeID)
     }
 
-    /// Whether the client wants records of replicas that are near.
+    /// Whether the client wants to read from a nearby replica.
     let isNear: Bool
     private var replica: NodeID?
     private var servingSince = NIODeadline.uptimeNanoseconds(0)
@@ -20,7 +21,7 @@ package struct RelayedRoute {
     private var nextQuestion = NIODeadline.uptimeNanoseconds(0)
 
     private static let questionInterval = TimeAmount.minutes(5)
-    /// After this time a replica's earlier refusals count no longer.
+    /// The backoff is reset after a replica has served for this long.
     private static let memory = TimeAmount.minutes(2)
 
     package init(isNear: Bool) { self.isNear = isNear }
@@ -31,14 +32,14 @@ package struct RelayedRoute {
         return replica.map { .replica($0) } ?? .leader(asks: false)
     }
 
-    /// The leader was asked, and has named a replica; `nil` if it serves this broker itself.
+    /// Records the leader's preferred read replica; `nil` if the leader serves the fetches itself.
     package mutating func suggested(_ replica: NodeID?, now: NIODeadline) {
         if replica != self.replica { servingSince = now }
         self.replica = replica
         nextQuestion = now + Self.questionInterval
     }
 
-    /// The replica did not serve.
+    /// Records that the replica failed a fetch.
     package mutating func refused(now: NIODeadline) {
         if servingSince + Self.memory < now { refusals = 0 }
         replica = nil

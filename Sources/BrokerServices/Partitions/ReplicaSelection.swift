@@ -2,31 +2,29 @@ import Configuration
 import Essentials
 import Glibc
 
-/// Which replica a leader sends a reader to (KIP-392).
+/// Selects the preferred read replica for a consumer (KIP-392).
 ///
-/// The same reader is sent to the same replica as long as little changes, and when one gets busier it is left by some
-/// of its readers, never by all at once: each reader draws a number for each replica, the same ones every time, and
-/// takes the replica with the best number for its weight (weighted rendezvous hashing).
+/// Weighted rendezvous hashing keeps a consumer on the same replica while the load is steady, and moves only some
+/// consumers, never all at once, off a replica that gets busier.
 struct ReplicaSelection {
     struct Candidate {
         var id: NodeID
         var rack: String?
-        /// Record bytes that clients read from that broker, a second.
+        /// The record bytes per second that clients read from the broker.
         var servedBytes: Int64 = 0
     }
 
     var policy: ReplicaSelectorPolicy
     var leader: Candidate
-    /// Those that are in sync and have been heard of lately.
+    /// The in-sync followers with recent contact.
     var followers: [Candidate]
 
-    /// Below so many bytes a second it makes no difference which of two brokers has more to do.
+    /// Below this many bytes per second, differences in load do not matter.
     private static let idleBytes = 16e6
-    /// A leader whose readers get so many more bytes than those of another replica may have its readers go to
-    /// other racks.
+    /// A leader that serves this many more bytes per second than a follower may redirect consumers to other racks.
     private static let overload: Int64 = 64_000_000
 
-    /// - Parameter reader: tells readers apart.
+    /// Returns the replica for a consumer in `rack`; `reader` is a hash that identifies the consumer.
     func choice(for rack: String, reader: UInt64) -> NodeID {
         switch policy {
         case .leader:
@@ -48,7 +46,7 @@ struct ReplicaSelection {
         return leader.servedBytes / 2 > least && leader.servedBytes - Self.overload > least
     }
 
-    /// The leader if there are no candidates.
+    /// Returns the leader if there are no candidates.
     private func draw(
         from candidates: [Candidate], _ reader: UInt64, weight: (Candidate) -> Double
     ) -> NodeID {
@@ -59,7 +57,7 @@ struct ReplicaSelection {
         return drawn?.id ?? leader.id
     }
 
-    /// Exponentially distributed, so that each candidate wins as often as its share of all weights says.
+    /// Exponentially distributed, so that each candidate wins in proportion to its weight.
     private static func number(_ reader: UInt64, _ candidate: NodeID) -> Double {
         // SplitMix64.
         let id = UInt64(bitPattern: Int64(candidate.rawValue))

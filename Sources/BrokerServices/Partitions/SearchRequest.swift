@@ -7,14 +7,14 @@ package import Port
 package import Records
 package import Replicas
 
-/// Looks through a part of a partition for records that match, and says where to go on.
+/// Scans part of a partition for matching records, and returns the offset to resume from.
 package struct SearchRequest: PartitionRequest {
     package static let isRefusedWhenFenced = true
     package static let operation = AccessOperation.read
 
     package var partition: PartitionName
     package var filter = RecordFilter()
-    /// The end is exclusive; what the log does not have of these is left out.
+    /// The range to scan, clamped to the log; the end is exclusive.
     package var fromOffset = Offset(0)
     package var toOffset = Offset.max
     package var isolation = ReadIsolation.committed
@@ -51,15 +51,15 @@ package struct SearchRequest: PartitionRequest {
     }
 }
 
-/// What one call of a search has found, and how far it has come.
+/// The hits and the progress of one search request.
 package struct SearchOutcome: Sendable {
     package var hits: [RecordHit] = []
     /// `nil` when the search is complete.
     package var nextOffset: Offset?
     package var endOffset: Offset
-    /// Estimates, of the bytes that the call has come past and of those that are left.
+    /// Estimates of the bytes that this request scanned, and of those that remain.
     package var scannedBytes: Int64 = 0
     package var remainingBytes: Int64 = 0
-    /// Counts the hits as memory for answers until they are sent; `nil` if another broker has found them.
+    /// Charges the hits to response memory until they are sent; `nil` for a forwarded search.
     package var share: MemoryBudget.Share?
 }

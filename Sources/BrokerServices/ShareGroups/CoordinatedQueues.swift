@@ -9,8 +9,9 @@ import Queues
 import Records
 import Replicas
 
-/// The share groups of one partition of `__share_group_state` during one leader epoch: steps their coordinator, reads the
-/// records that it asks for, and writes its dead letters.
+/// Drives the share group coordinator of one partition of `__share_group_state` during one leader epoch.
+///
+/// It also fetches the records that the coordinator needs, and writes its dead letters.
 package final class CoordinatedQueues: CoordinatedState {
     package static let topic = InternalTopics.shareGroupState
     package static let subject = "the share group"
@@ -22,10 +23,9 @@ package final class CoordinatedQueues: CoordinatedState {
     private let calls = CoordinatorCalls<Acquired>()
     private var isSettleScheduled = false
     private var isPublishScheduled = false
-    /// The metadata by which it is seen which topics have grown.
+    /// The last seen metadata, used to detect added partitions.
     private var known: MetadataImage
 
-    /// After a read or a write has failed.
     private static let pause = Duration.milliseconds(100)
     private static let publishInterval = Duration.seconds(2)
 
@@ -76,7 +76,7 @@ package final class CoordinatedQueues: CoordinatedState {
 
     // MARK: Calls
 
-    /// - Throws: why nothing new is begun at the moment.
+    /// Throws if the log is not writable or too many calls are pending.
     func acquire(_ request: Acquisition, in group: String, _ call: ServiceCall<Acquired>)
         throws(Failure)
     {
@@ -94,9 +94,7 @@ package final class CoordinatedQueues: CoordinatedState {
         }
     }
 
-    /// Answers with what `body` makes of the groups, once that is committed.
-    ///
-    /// - Throws: why nothing new is begun at the moment.
+    /// Applies `body`, and responds with its result once that is committed; throws if the log is not writable.
     func change<Answer>(
         _ call: ServiceCall<Answer>,
         _ body: (inout QueueCoordinator, Moment) throws(Failure) -> Answer
@@ -117,7 +115,7 @@ package final class CoordinatedQueues: CoordinatedState {
         if coordinator.hasChanged { log.writeSoon() }
     }
 
-    /// Once for all that has happened in a turn of the event loop.
+    /// Runs once for all steps of an event loop iteration.
     private func settle() {
         isSettleScheduled = false
         updateLimits()
@@ -217,7 +215,7 @@ package final class CoordinatedQueues: CoordinatedState {
                 take(outcome, of: read)
             case .failure(let error):
                 log.replica.environment.logger.error(
-                    "a share group can't read on",
+                    "failed to decode records for a share group; retrying",
                     metadata: ["group": "\(read.group)", "error": "\(error)"])
                 log.after(.seconds(10)) { [self] in take(.failed(reason: error.message), of: read) }
             }
@@ -237,14 +235,14 @@ package final class CoordinatedQueues: CoordinatedState {
     }
 
     private func take(_ outcome: QueueRead.Outcome, of read: QueueRead) {
-        // Partitions are asked for by name, which another topic may have by now.
+        // Partitions are fetched by name, and the topic may have been recreated.
         let isMeant = image.topics[read.partition.topic] != nil
         step { $0.take(isMeant ? outcome : .nothing, of: read, at: log.time) }
     }
 
     // MARK: Dead letters
 
-    /// - Parameter isWhole: if not, it has nothing of the record but where that is.
+    /// Writes a dead letter; unless `isWhole`, it carries only the original record's location.
     private func bury(_ letter: DeadLetter, isWhole: Bool = true) {
         let written: ServiceCall<ProduceOutcome> = log.call { [self] result in
             guard case .failure(let error) = result else {
@@ -254,7 +252,7 @@ package final class CoordinatedQueues: CoordinatedState {
                 return bury(letter, isWhole: false)
             }
             log.replica.environment.logger.warning(
-                "a dead letter can't be written, trying again",
+                "failed to write a dead letter; retrying",
                 metadata: [
                     "group": "\(letter.group)", "topic": "\(letter.topic)", "error": "\(error)",
                 ])
@@ -287,7 +285,7 @@ package final class CoordinatedQueues: CoordinatedState {
 }
 
 extension QueueRead.Outcome {
-    /// The first records from `offset` on, each with bytes of its own, so that one that stays does not keep its batch.
+    /// Decodes the first records from the read's offset, copying each so that it does not retain its batch.
     fileprivate init(_ fetched: FetchOutcome, for read: QueueRead) throws(Failure) {
         let offset = read.offset
         func copy(_ bytes: ByteBuffer?) -> ByteBuffer? {
@@ -312,7 +310,7 @@ extension QueueRead.Outcome {
             }
         } catch {
             throw Failure(
-                .corruptMessage, "the records from offset \(offset) on can't be read: \(error)")
+                .corruptMessage, "cannot read the records from offset \(offset): \(error)")
         }
         self = .records(records, end: reader.nextOffset ?? offset)
     }

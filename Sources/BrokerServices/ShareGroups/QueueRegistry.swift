@@ -5,10 +5,9 @@ import NodeCore
 import Synchronization
 package import Telemetry
 
-/// What the share group coordinators of a broker have in common: the limit on unfinished records, and the statuses that
-/// health and metrics report.
+/// The state that a broker's share group coordinators share: the count of unfinished records, and group statuses.
 ///
-/// Coordinators publish here, so that a health check never waits for one that is loading or whose event loop is busy.
+/// Coordinators publish here, so that a health check never waits for one that is loading or busy.
 package final class QueueRegistry: Sendable {
     private struct State {
         var total = 0
@@ -18,7 +17,7 @@ package final class QueueRegistry: Sendable {
 
     private let environment: CoordinatorEnvironment
     private let names: MeasuredNames
-    // A lock, because each coordinator writes on its own event loop.
+    // Each coordinator writes from its own event loop.
     private let state = Mutex(State())
 
     /// The most groups that `problems` names.
@@ -29,9 +28,7 @@ package final class QueueRegistry: Sendable {
         names = MeasuredNames(limit: environment.node.maxMeasuredTopics)
     }
 
-    /// Records how many unfinished records a coordinator has.
-    ///
-    /// - Returns: whether the broker has room for more.
+    /// Records a coordinator's count of unfinished records, and returns whether the broker is below its limit.
     func account(_ count: Int, of coordinator: ObjectIdentifier, image: MetadataImage) -> Bool {
         let total = state.withLock { state in
             let old = state.counts.updateValue(count, forKey: coordinator) ?? 0
@@ -58,7 +55,7 @@ package final class QueueRegistry: Sendable {
         state.withLock { $0.statuses }.values.joined().sorted { $0.group < $1.group }
     }
 
-    /// One finding for each blocked group.
+    /// SG5: one health finding for each blocked group, with the reason.
     package var problems: [String] {
         let findings = statuses.compactMap { status -> String? in
             guard let first = status.blocked.first else { return nil }
@@ -69,8 +66,8 @@ package final class QueueRegistry: Sendable {
         }
         guard findings.count > Self.maxProblems else { return findings }
         return findings.prefix(Self.maxProblems) + [
-            "\(findings.count) share groups are blocked in all; the metric "
-                + "millrace_share_group_blocked_partitions names them for `millrace group describe`"
+            "\(findings.count) share groups are blocked in total; find them in the metric "
+                + "millrace_share_group_blocked_partitions, then run `millrace group describe`"
         ]
     }
 
@@ -80,7 +77,7 @@ package final class QueueRegistry: Sendable {
             let count = statuses.count { $0.blocked.contains { $0.reason == reason } }
             samples.add(NodeMetrics.blockedShareGroups, count, [("reason", reason.rawValue)])
         }
-        // By the values of their labels, since the groups beyond the limit of `names` are added up.
+        // Keyed by label values, because the groups beyond the limit of `names` are summed.
         var counts: [[String]: QueueStatus.Counts] = [:]
         var blocked: [[String]: Int] = [:]
         for status in statuses {

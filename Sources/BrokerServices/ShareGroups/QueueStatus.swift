@@ -5,14 +5,14 @@ import HashTreeCollections
 import Metadata
 import Queues
 
-/// The backlog of one share group, and where the group is blocked.
+/// A share group's backlog and blocked partitions.
 struct QueueStatus: Sendable {
     struct Counts: Sendable {
         var unfinished = 0
         var delayed = 0
     }
 
-    /// The raw values are those of the API and of the metrics.
+    /// The raw values appear in the API and in metrics.
     enum Reason: String, CaseIterable, Sendable {
         case backlogLimit = "backlog_limit"
         case metadataLevel = "metadata_level"
@@ -77,14 +77,14 @@ struct QueueStatus: Sendable {
         case .lockLimit:
             return (
                 .lockLimit,
-                "workers hold \(QueuePartition.maxHeld) records, which is the limit, and acknowledge none; "
-                    + "`millrace group describe \(group)` names the workers to check"
+                "consumers have acquired the maximum of \(QueuePartition.maxHeld) records and acknowledge none; "
+                    + "run `millrace group describe \(group)` to see which consumers to check"
             )
         case .heldKey(let offset, let worker):
             return (
                 .heldKey,
-                "worker '\(worker)' has held offset \(offset) for over an hour, and later records with its key wait; "
-                    + "stop that worker if it hangs; `millrace group describe \(group)` shows what else it holds"
+                "consumer '\(worker)' has held offset \(offset) for over an hour, blocking later records with its key; "
+                    + "stop that consumer if it hangs; `millrace group describe \(group)` shows what else it holds"
             )
         case .readFailure(let reason):
             return (

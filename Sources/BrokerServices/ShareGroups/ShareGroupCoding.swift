@@ -27,7 +27,7 @@ extension Verdict {
 }
 
 extension QueueSettings {
-    /// Takes the settings that are given.
+    /// Applies the settings that are present in `wire`.
     mutating func take(_ wire: WireQueueSettings) {
         if wire.start != .unspecified { startsAtEnd = wire.start == .latest }
         if wire.hasLockMs { lockDuration = .milliseconds(wire.lockMs) }
@@ -41,7 +41,7 @@ extension QueueSettings {
 extension WireQueueSettings {
     fileprivate static let hiddenTopic = "(hidden)"
 
-    /// Hides a dead-letter topic that the caller may not describe; an empty name would say that there is none.
+    /// X8: hides a dead-letter topic that the caller may not describe; an empty name would mean that there is none.
     mutating func filter(by visibility: Visibility) {
         guard !deadLetterTopic.isEmpty, !visibility.includes(.topic(deadLetterTopic)) else {
             return
@@ -76,12 +76,12 @@ extension WireAcquireResponse {
 }
 
 extension WireQueueDescription {
-    /// Leaves out the topics that the caller may not describe.
+    /// X8: omits the topics that the caller may not describe.
     mutating func filter(by visibility: Visibility) {
         partitions = visibility.filter(partitions) { .topic($0.topic) }
         blocked = visibility.filter(blocked) { .topic($0.topic) }
         settings.filter(by: visibility)
-        // The details of this failure name the dead-letter topic, which may also be an earlier one.
+        // The details of this failure name the dead-letter topic, possibly an earlier one.
         guard
             !visibility.includes(.cluster)
                 || settings.deadLetterTopic == WireQueueSettings.hiddenTopic
@@ -93,7 +93,7 @@ extension WireQueueDescription {
         }
     }
 
-    /// Without its partitions.
+    /// Omits the partitions.
     init(_ queue: Queue, named name: String) {
         self.init()
         (group, settings, workers) = (name, WireQueueSettings(queue.settings), queue.workers)

@@ -10,9 +10,9 @@ import Queues
 import RPC
 package import SwiftProtobuf
 
-/// The operations on share groups, for both protocols: each is authorized, validated and served at the group's coordinator.
+/// Authorizes and validates share group requests of both protocols, and serves them at the group's coordinator.
 ///
-/// Requests and responses are the messages of `millrace.v1.Queues`, because any broker forwards them in that form.
+/// Requests and responses are the messages of `millrace.v1.Queues`, because brokers forward them in that form.
 package struct ShareGroupService: Sendable {
     package typealias Method<Request: Message & Sendable, Response: Message & Sendable> = CoordinatorMethod<
         CoordinatedQueues, Request, Response
@@ -37,7 +37,7 @@ package struct ShareGroupService: Sendable {
         try authorizer.require(access, in: image, of: caller)
     }
 
-    /// Looks up a topic whose records a worker wants to acquire or acknowledge.
+    /// Looks up a topic whose records a consumer wants to acquire or acknowledge.
     package func topic(_ id: TopicID, in image: MetadataImage, for caller: Caller)
         -> Result<TopicImage, Failure>
     {
@@ -51,9 +51,7 @@ package struct ShareGroupService: Sendable {
 
     package func visibility(for caller: Caller) -> Visibility { Visibility(authorizer, for: caller) }
 
-    /// Returns an operation that authorizes a request, and then serves it at the group's coordinator.
-    ///
-    /// - Parameter needs: the group, what the caller does with it, and the topics that it reads.
+    /// Returns a method that authorizes a request for what `needs` returns, and serves it at the group's coordinator.
     private func method<Request, Response>(
         _ name: String,
         needs: @escaping @Sendable (Request) -> (group: String, GroupOperation, topics: [String]),
@@ -78,7 +76,7 @@ package struct ShareGroupService: Sendable {
         guard count <= maxCount else {
             throw Failure(
                 .invalidRequest,
-                "a call names at most \(maxCount) partitions or records; make several")
+                "a request may name at most \(maxCount) partitions or records; split it")
         }
     }
 
@@ -94,7 +92,7 @@ package struct ShareGroupService: Sendable {
         return TopicPartition(topic: found.id, partition: number)
     }
 
-    // MARK: Workers
+    // MARK: Consumers
 
     package static func maxWait(of request: WireAcquireRequest) -> Duration {
         .milliseconds(request.hasMaxWaitMs ? min(max(0, request.maxWaitMs), 60_000) : 5_000)
@@ -140,9 +138,9 @@ package struct ShareGroupService: Sendable {
             let leaves = { (id: TopicPartition) in request.leaves || left.contains(id) }
             let verdicts = try request.verdicts.map { wire throws(Failure) in
                 guard (0..<Int64.max / 2).contains(wire.offset), wire.count >= 0 else {
-                    throw Failure(.invalidRequest, "offsets and counts begin with 0")
+                    throw Failure(.invalidRequest, "offsets and counts must not be negative")
                 }
-                // Nobody holds a record of a topic that is gone, and the other verdicts count all the same.
+                // No record of a deleted topic is acquired, and the other acknowledgements still apply.
                 return (
                     partition: TopicPartition(
                         topic: image.topicIDs[wire.topic] ?? .zero, partition: wire.partition),
@@ -178,7 +176,7 @@ package struct ShareGroupService: Sendable {
             also: { request, caller throws(Failure) in
                 let topic = request.settings.deadLetterTopic
                 guard !topic.isEmpty else { return }
-                // Brokers copy there whatever the group reads, which the caller may not be allowed to read or write.
+                // Brokers copy the group's records to this topic, which the caller may not be allowed to read or write.
                 try authorizer.require(.alterCluster, of: caller)
                 try InternalTopics.protect(topic, from: "take dead letters")
                 _ = try partition(0, of: topic, in: image)

@@ -23,7 +23,7 @@ extension BrokerPeers: TransactionPeers {
             request, to: coordinator, MethodPath.participants + "Enlist",
             timeout: .seconds(7), for: call
         ) {
-            (answer: WireEnlistResponse) in answer.number
+            (response: WireEnlistResponse) in response.number
         }
     }
 
@@ -38,7 +38,7 @@ extension BrokerPeers: TransactionPeers {
             $0.coordinatorEpoch = marker.coordinatorEpoch
             $0.leaderEpoch = leaderEpoch.rawValue
         }
-        // Soon again, since a leader that stands still is replaced within a session.
+        // A short timeout, because a stalled leader is replaced within a session timeout.
         send(
             request, to: broker, MethodPath.participants + "WriteMarker",
             timeout: .seconds(3), for: call
@@ -59,8 +59,8 @@ extension BrokerPeers: TransactionPeers {
             wire, to: leader, MethodPath.transactions + "DescribeProducers", timeout: .seconds(10),
             for: call
         ) {
-            (answer: WireDescribeProducersResponse) in
-            answer.producers.map(ProducersRequest.Producer.init)
+            (response: WireDescribeProducersResponse) in
+            response.producers.map(ProducersRequest.Producer.init)
         }
     }
 }

@@ -7,8 +7,7 @@ import NodeCore
 import Replicas
 package import Transactions
 
-/// The transactional ids of one partition of `__transaction_state` during one leader epoch: steps their coordinator, and
-/// brings its decisions to the participants.
+/// Drives the transaction coordinator of one partition of `__transaction_state` during one leader epoch.
 package final class CoordinatedTransactions: CoordinatedState {
     package static let topic = InternalTopics.transactionState
     package static let subject = "the transactional id"
@@ -39,13 +38,14 @@ package final class CoordinatedTransactions: CoordinatedState {
         calls.end(error)
     }
 
-    /// - Throws: why nothing new is begun at the moment.
+    /// Throws if the log is not writable or too many calls are pending.
     func perform(
         _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionAnswer>
     ) throws(Failure) {
         try log.checkWritable()
         let number = try calls.add(call)
-        // T9: in the same epoch nothing else keeps out what a coordinator confirms that has just been replaced.
+        // T9: no record enters a partition outside its transaction. Within one producer epoch, only this check stops a
+        // coordinator that has just been replaced from verifying a write.
         if case .verify = request { log.prove() }
         take(coordinator.perform(request, for: id, by: call.caller.principal, number, at: log.time))
     }
@@ -76,11 +76,11 @@ package final class CoordinatedTransactions: CoordinatedState {
                 coordinatorEpoch: log.epoch.rawValue)
             write(marker, of: markers.transactionalID, failures: 0, then: written)
         }
-        // This runs in a later turn of the loop, and also ends a transaction that has no participants.
+        // This runs asynchronously, and also completes a transaction that has no participants.
         log.after(.zero, written)
     }
 
-    /// Tries for as long as this broker coordinates: readers of the partition wait for it.
+    /// Retries for as long as this broker is the coordinator (T7: every participant gets the outcome).
     private func write(
         _ marker: Marker, of id: String, failures: Int, then done: @escaping () -> Void
     ) {
@@ -90,7 +90,7 @@ package final class CoordinatedTransactions: CoordinatedState {
                 guard case .failure(let error) = result else { return done() }
                 if failures == 20 {
                     log.replica.environment.logger.warning(
-                        "a transaction can't end yet, trying again",
+                        "failed to write a transaction marker; retrying",
                         metadata: ["transactionalID": "\(id)", "error": "\(error)"])
                 }
                 let backoff = Backoff(initial: .milliseconds(5), limit: .milliseconds(640))

@@ -6,9 +6,9 @@ package import NodeCore
 package import Replicas
 package import Transactions
 
-/// Asks other brokers what concerns transactions.
+/// Sends transaction requests to other brokers.
 package protocol TransactionPeers: Sendable {
-    /// Answers with the number of the open transaction.
+    /// Responds with the number of the open transaction.
     func enlist(
         _ entry: TransactionGate.Entry, adds: Bool, at coordinator: BrokerRegistration,
         _ call: ServiceCall<Int64>)
@@ -17,7 +17,7 @@ package protocol TransactionPeers: Sendable {
         _ call: ServiceCall<Void>)
 }
 
-/// Brings markers to partitions' leaders and to groups' coordinators, here or elsewhere.
+/// Delivers transaction markers to partition leaders and group coordinators, local or remote.
 package struct MarkerRoute: Sendable {
     package let partitions: PartitionService
     package let groups: Coordinators<CoordinatedGroups>
@@ -29,9 +29,9 @@ package struct MarkerRoute: Sendable {
         self.peers = peers
     }
 
-    /// Answers when the marker is committed, or not needed; on the caller's event loop.
+    /// Responds when the marker is committed or not needed; on the caller's event loop.
     ///
-    /// - Parameter leaderEpoch: the one that the coordinator knows, if that is another broker.
+    /// - Parameter leaderEpoch: the epoch that a remote transaction coordinator knows.
     package func write(_ marker: Marker, in leaderEpoch: LeaderEpoch? = nil, _ call: ServiceCall<Void>) {
         switch marker.participant {
         case .partition(let id):

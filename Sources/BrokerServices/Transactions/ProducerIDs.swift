@@ -1,19 +1,17 @@
 import Essentials
 
-/// Ids for producers that number their batches, from the blocks that the active controller gives to this
-/// broker.
+/// Issues producer ids from the blocks that the active controller allocates to this broker.
 package actor ProducerIDs {
     private let allocate: @Sendable () async throws -> Range<Int64>
     private var block: Range<Int64> = 0..<0
-    /// What every caller waits for that found the block empty.
+    /// The allocation in flight, shared by all callers that found the block empty.
     private var allocation: Task<Range<Int64>, any Error>?
 
-    /// - Parameter allocate: gets ids that nobody else ever gets.
+    /// `allocate` returns a block that is never issued again (C14).
     package init(allocate: @escaping @Sendable () async throws -> Range<Int64>) {
         self.allocate = allocate
     }
 
-    /// An id that was never given out before.
     func next() async throws -> Int64 {
         while block.isEmpty {
             let allocation = self.allocation ?? Task { [allocate] in try await allocate() }
@@ -25,13 +23,13 @@ package actor ProducerIDs {
             do {
                 block = try result.get()
             } catch let error as Failure where error.code == .staleBrokerEpoch {
-                // The broker has only started. A producer that took this for final would send without numbers.
+                // The broker has just started. After a fatal error, a producer would disable idempotence.
                 throw Failure(
                     .coordinatorLoadInProgress,
-                    "this broker has yet to be registered by a controller; try again in a moment")
+                    "this broker is not registered with the controller yet; retry shortly")
             }
             guard !block.isEmpty else {
-                throw Failure(.unknownServerError, "the controller gave an empty block of ids")
+                throw Failure(.unknownServerError, "the controller allocated no producer ids")
             }
         }
         defer { block = block.dropFirst() }

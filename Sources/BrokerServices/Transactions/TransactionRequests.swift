@@ -7,15 +7,16 @@ package import Replicas
 import Storage
 import Transactions
 
-/// Ends a transaction in a partition; only brokers ask for it.
+/// Writes a transaction marker to a partition; only brokers send it.
 struct MarkerRequest: PartitionRequest {
     static let isRefusedWhenFenced = false
     static let operation = AccessOperation.write
 
     var partition: PartitionName
     var marker: Marker
-    /// What a leader knows of open transactions lasts for one epoch, so that it could not tell a marker of an earlier
-    /// epoch from a late one (T8).
+    /// T8: a marker ends only its own transaction.
+    ///
+    /// A leader tracks open transactions per epoch, so it could not recognize a late marker from an earlier one.
     var leaderEpoch: LeaderEpoch
 
     func serve(on replica: Replica, in service: PartitionService, _ call: ServiceCall<Void>) {
@@ -27,12 +28,12 @@ struct MarkerRequest: PartitionRequest {
     }
 }
 
-/// Asks what a partition knows of its producers (KIP-664).
+/// Describes the producers of a partition (KIP-664).
 package struct ProducersRequest: PartitionRequest {
     package struct Producer: Sendable {
         package var id: Int64
         package var epoch: Int16
-        /// -1 if it has written nothing in this epoch.
+        /// -1 if the producer has written nothing in this epoch.
         package var lastSequence: Int32
         package var lastTimestamp: Int64
         package var coordinatorEpoch: Int32

@@ -8,7 +8,7 @@ package import NodeCore
 import Replicas
 package import Transactions
 
-/// Something that clients do with a transactional id.
+/// An operation on a transactional id, for authorization (X6).
 package enum TransactionOperation: Sendable {
     /// Initializes a producer, adds to its transaction, or ends it.
     case write(id: String)
@@ -20,7 +20,7 @@ package enum TransactionOperation: Sendable {
     case abortInPartition
 }
 
-/// What this broker does for producers with transactions; each function on the caller's event loop.
+/// Serves transactional producers; methods must be called on the caller's event loop.
 package final class TransactionService: Sendable {
     package let coordinators: Coordinators<CoordinatedTransactions>
     private let authorizer: Authorizer
@@ -105,7 +105,7 @@ package final class TransactionService: Sendable {
         }
     }
 
-    /// Has the coordinator answer, if that is this broker; else the caller hears who it is.
+    /// Serves the request if this broker is the coordinator, and otherwise fails it with `NOT_COORDINATOR`.
     package func perform(
         _ request: TransactionRequest, for id: String, _ call: ServiceCall<TransactionAnswer>
     ) {
@@ -125,7 +125,7 @@ package final class TransactionService: Sendable {
         }
     }
 
-    /// Commits or aborts, and answers with the producer's next epoch.
+    /// Commits or aborts, and responds with the producer's next epoch.
     package func end(
         _ id: String, commits: Bool, by producer: ProducerEpoch,
         _ call: ServiceCall<TransactionAnswer>
@@ -154,9 +154,9 @@ package final class TransactionService: Sendable {
 
     // MARK: For participants
 
-    /// Asks the coordinator, wherever it is, for the number of the open transaction that the entry's participant is in.
+    /// Asks the coordinator for the number of the open transaction that includes the entry's participant.
     ///
-    /// - Parameter adds: the participant is added, and a transaction begun, if need be.
+    /// - Parameter adds: whether to add the participant, starting a transaction if necessary.
     package func enlist(_ entry: TransactionGate.Entry, adds: Bool, _ call: ServiceCall<Int64>) {
         let request: TransactionRequest =
             adds
@@ -169,7 +169,7 @@ package final class TransactionService: Sendable {
         }
     }
 
-    /// Commits offsets as part of a transaction, if this broker coordinates their group; else the caller hears who does.
+    /// Commits offsets in a transaction; fails with `NOT_COORDINATOR` unless this broker coordinates their group.
     package func commit(
         _ request: OffsetCommitRequest, by producer: ProducerEpoch, of id: String, adds: Bool,
         _ call: ServiceCall<GroupAnswer>
@@ -190,7 +190,7 @@ package final class TransactionService: Sendable {
                     let number = try result.mapError(\.ofOtherCoordinator).get()
                     guard !log.hasEnded else {
                         throw Failure(
-                            .notCoordinator, "the group has got another coordinator; try again")
+                            .notCoordinator, "the group's coordinator has changed; retry")
                     }
                     try groups.perform(call) {
                         .commitInTransaction(request, producerID: producer.id, number: number, $0)
@@ -205,10 +205,10 @@ package final class TransactionService: Sendable {
 }
 
 extension Failure {
-    /// What a transaction's coordinator has said, for a client that has called a group's.
+    /// Translates a transaction coordinator's error for a client that called a group coordinator.
     fileprivate var ofOtherCoordinator: Failure {
         guard isRetriable || code == nil else { return self }
         return Failure(
-            .coordinatorLoadInProgress, "the transaction can't be confirmed now: \(message)")
+            .coordinatorLoadInProgress, "the transaction cannot be verified now: \(message)")
     }
 }

@@ -10,7 +10,7 @@ import RPC
 import Replicas
 import Storage
 
-/// What this broker knows itself, whether or not a controller leads.
+/// Describes this broker from local state, which needs no active controller.
 struct NodeService: Sendable {
     let clusterID: String
     let local: NodeID
@@ -22,7 +22,7 @@ struct NodeService: Sendable {
     let lifecycle: BrokerLifecycle
     let queues: QueueRegistry
     let authorizer: Authorizer
-    /// The quorum as this broker sees it.
+    /// This broker's view of the quorum.
     let quorum: @Sendable () async throws -> QuorumView
 
     /// Registers `millrace.v1.Admin/DescribeNode`.
@@ -41,7 +41,7 @@ struct NodeService: Sendable {
             disks: try await disks())
     }
 
-    /// Whether `broker` may be stopped, by this broker's metadata and the readiness that it was last sent.
+    /// Whether `broker` is safe to stop, judging by this broker's metadata and the last readiness that it received.
     func safetyOfStop(of broker: NodeID) -> HealthVerdict {
         metadata.current.safetyOfStop(of: broker, ready: lifecycle.readiness?.readyBrokers)
     }
@@ -60,9 +60,7 @@ struct NodeService: Sendable {
         } + replicas.disks.unusable.map { DiskDescription(path: $0.path, error: "\($0.reason)") }
     }
 
-    /// What the operator should fix, each in a sentence that names the place.
-    ///
-    /// `millrace cluster` shows them below the table of nodes.
+    /// The health findings that an operator must act on.
     private var problems: [String] {
         let bad = replicas.disks.disks.compactMap { disk -> String? in
             let path = disk.directory.path
@@ -74,12 +72,12 @@ struct NodeService: Sendable {
             strays == 0
             ? []
             : [
-                "\(strays) logs are set aside; `millrace topic restore` shows them and brings them back"
+                "\(strays) stray logs are quarantined; run `millrace topic restore` to list and restore them"
             ]
         let limits = replicas.environment.limits.problems + measures.limitRefusals.problems
         let findings = bad + limits
         return findings + replicas.environment.unreadableLogs.findings + queues.problems
-            + replicas.disks.unusable.map { "log directory \($0.path) is left out: \($0.reason)" }
+            + replicas.disks.unusable.map { "log directory \($0.path) is unusable: \($0.reason)" }
             + setAside + replicas.stalls + measures.problems
     }
 

@@ -2,7 +2,7 @@ package import Access
 package import Configuration
 package import Essentials
 
-/// Reports what this broker knows of its clients: their permissions, their usage and their denials.
+/// Reports the permissions, usage and recent denials of this broker's clients.
 package struct AccessService: Sendable {
     private let authorizer: Authorizer
     private let usage: ClientUsage
@@ -14,7 +14,7 @@ package struct AccessService: Sendable {
 
     package var mode: NodeConfiguration.Authorization { authorizer.mode }
 
-    /// Returns how the ACLs decide a request that `user` would send from `host`.
+    /// Returns the ACL decision for a request that `user` would send from `host`.
     package func explain(
         _ operation: String, on resource: (kind: String, name: String), user: String, host: String,
         for caller: Caller

@@ -2,7 +2,7 @@ import Access
 import Configuration
 package import Essentials
 
-/// Something that operators do with topics or the cluster, on brokers and controllers.
+/// An administrative operation on topics or the cluster.
 package enum AdminOperation: Sendable {
     case createTopic(String)
     /// `isNamed` is false if the caller has sent only the topic's id.
@@ -13,16 +13,16 @@ package enum AdminOperation: Sendable {
     case alterConfigs(topic: String?)
     /// Describes nodes, disks, load, reassignments, users, ACLs, quotas or denials.
     case describeCluster
-    /// Reads the metadata or their history, which include all configs.
+    /// Reads the metadata or its history, which includes all configs.
     case describeMetadata
     /// Moves partitions or logs, or changes voters, features, users, ACLs or quotas.
     case alterCluster
-    /// Kafka's APIs for ACLs, which fail if authorization is off.
+    /// Kafka's ACL APIs, which fail if authorization is off.
     case describeACLs, alterACLs
 }
 
 extension Authorizer {
-    /// Checks the permissions that an administrative operation needs (X6).
+    /// X6: the one place that states the permissions of administrative operations.
     package func require(_ operation: AdminOperation, of caller: Caller) throws(Failure) {
         switch operation {
         case .createTopic(let name):
@@ -40,7 +40,7 @@ extension Authorizer {
             try require(.describeConfigs, .cluster, of: caller)
         case .describeACLs where mode == .off, .alterACLs where mode == .off:
             throw Failure(
-                .securityDisabled, "this broker goes by no access rules: its authorization is off")
+                .securityDisabled, "authorization is off on this broker, so it uses no ACLs")
         case .describeCluster, .describeACLs:
             try require(.describe, .cluster, of: caller)
         case .alterCluster, .alterACLs:

@@ -16,17 +16,17 @@ package struct ClusterService: Sendable {
         self.authorizer = authorizer
     }
 
-    /// Checks an operation that this broker serves itself, or has to prepare before it can call `send`.
+    /// Authorizes an operation that this broker serves itself, or prepares before it calls `send`.
     package func authorize(_ operation: AdminOperation, of caller: Caller) throws(Failure) {
         try authorizer.require(operation, of: caller)
     }
 
-    /// Checks a request that is forwarded as it is.
+    /// Authorizes a request that is forwarded unchanged.
     package func authorize(request: any AdminRequest, of caller: Caller) throws(Failure) {
         try authorizer.require(request: request, of: caller)
     }
 
-    /// Returns this broker's metadata, for an operation that is served from them.
+    /// Authorizes an operation that is served from this broker's metadata, and returns the image.
     package func image(for operation: AdminOperation, of caller: Caller) throws(Failure) -> MetadataImage {
         try authorize(operation, of: caller)
         return metadata.current
@@ -55,7 +55,7 @@ package struct ClusterService: Sendable {
             .createTopic(topic, validateOnly: validateOnly)
     }
 
-    /// Creates a topic that a Kafka Metadata request has named, and records that in the audit log.
+    /// Auto-creates a topic named in a Kafka Metadata request, and records that in the audit log.
     package func createTopicAutomatically(_ name: String, for caller: Caller) async throws {
         try await createTopic(NewTopic(name: name), for: caller)
         guard let file = authorizer.audit.file else { return }

@@ -4,10 +4,9 @@ import HashTreeCollections
 import Metadata
 import RPC
 
-/// Waits for the brokers to know what was changed in the metadata.
+/// Waits for a metadata change to reach all brokers.
 ///
-/// Clients of Kafka's protocol that have changed something ask any broker about it next, and some give up if that has
-/// not heard of it yet.
+/// After a change, Kafka clients query any broker, and some fail if that broker has not applied the change yet.
 package struct MetadataSpread: Sendable {
     package let local: NodeID
     package let metadata: BrokerMetadata
@@ -21,11 +20,11 @@ package struct MetadataSpread: Sendable {
         self.forwarder = forwarder
     }
 
-    /// How long at most; a broker that is silent does not hold up everybody for longer.
+    /// Limits the delay that an unresponsive broker causes.
     private static let patience = Duration.seconds(2)
     private static let pause = Duration.milliseconds(5)
 
-    /// Returns when all brokers that serve know what is committed now.
+    /// Returns when all unfenced brokers have applied the currently committed metadata, or after the timeout.
     package func untilAllKnow() async {
         let deadline = SystemClock.now + Self.patience
         let look: WireShowMetadataResponse? = try? await forwarder.call(
@@ -49,12 +48,12 @@ package struct MetadataSpread: Sendable {
             let answer: WireDescribeNodeResponse? = try? await peers.client(for: broker).call(
                 MethodPath.describeNode, WireDescribeNodeRequest(),
                 timeout: deadline - SystemClock.now)
-            // Who can't be asked is asked by no client either.
+            // Clients cannot query an unreachable broker either.
             guard let answer, answer.metadataOffset < end.rawValue else { return }
         } while await pause(before: deadline)
     }
 
-    /// - Returns: whether there is time left.
+    /// Sleeps for one poll interval, and returns whether there is time left.
     private func pause(before deadline: MonotonicTime) async -> Bool {
         try? await Task.sleep(for: Self.pause)
         return SystemClock.now < deadline && !Task.isCancelled

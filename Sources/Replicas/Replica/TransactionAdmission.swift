@@ -1,11 +1,11 @@
 package import Essentials
 package import Transactions
 
-/// Keeps the writes of a transaction waiting, in their order, until its coordinator has confirmed it (T9).
+/// Queues a transaction's writes, in order, until its coordinator has verified it (T9).
 ///
-/// A partition's leader has one for each leader epoch, and so has a coordinator of groups. Used on their event loop only.
+/// Each partition leader and group coordinator has one per leader epoch, used only on its event loop.
 package final class TransactionAdmission {
-    /// Asks the coordinator for the number of the open transaction; the answer has to come on the same loop.
+    /// Asks the coordinator for the number of the open transaction; must complete on the same event loop.
     package typealias Question = (@escaping (Result<Int64, Failure>) -> Void) -> Void
 
     private struct Waiting {
@@ -17,7 +17,7 @@ package final class TransactionAdmission {
     package var gate = TransactionGate()
     private var waiting: [TransactionGate.Seat: [Waiting]] = [:]
 
-    /// Calls `next` with the number of the producer's open transaction, at once if that is known here.
+    /// Calls `next` with the number of the producer's open transaction, immediately if it is cached.
     package func admit(
         _ entry: TransactionGate.Entry, asking ask: @escaping Question,
         then next: @escaping (Result<Int64, Failure>) -> Void
