@@ -16,9 +16,9 @@ import Testing
 @testable import RPCServer
 @testable import Replicas
 
-/// Streams of committed batches, over a connection.
+/// `FetchStream` over a real connection.
 @Suite struct FetchStreamTests {
-    /// What a reader got.
+    /// Records what a consumer received.
     private final class Reader: Sendable {
         private struct State {
             var answers: [WireFetchResponse] = []
@@ -51,7 +51,7 @@ import Testing
 
         var answers: [WireFetchResponse] { state.withLock { $0.answers } }
         var values: [String] { state.withLock { $0.values } }
-        /// Those that came in the readable form.
+        /// The values that arrived as decoded records.
         var readableValues: [String] {
             answers.flatMap { answer in answer.records.map { $0.value.text } }
         }
@@ -60,7 +60,7 @@ import Testing
         var error: Failure? { state.withLock { $0.end ?? nil } }
     }
 
-    /// A broker's `FetchStream` alone: the metadata is left out.
+    /// Serves only `FetchStream`, without metadata.
     private func withClient(
         of cluster: ReplicaCluster, limits: RPCLimits = RPCLimits(),
         clientLimits: RPCLimits = RPCLimits(),
@@ -132,7 +132,7 @@ import Testing
     @Test func readableRecordsArePushedWhereTheyAreAskedFor() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
-            // One batch, which takes several answers of a few bytes each.
+            // One batch, which takes several small responses.
             _ = try await cluster.produce(["a", "b", "c", "d", "e"], to: "t", at: 1)
             try await withClient(of: cluster) { client in
                 let (stream, reader) = try open(client, from: 1, readable: true)
@@ -157,10 +157,10 @@ import Testing
             let standing = Mutex(BrokerStanding())
             try await withClient(of: cluster, standing: { standing.withLock { $0 } }) { client in
                 let (_, reader) = try open(client)
-                try await cluster.eventually("an answer") { reader.answers.count == 1 }
+                try await cluster.eventually("a response") { reader.answers.count == 1 }
                 #expect(reader.answers[0].unconfirmedMs == 0)
                 standing.withLock { $0.unconfirmedTime = .seconds(7) }
-                try await cluster.eventually("the word") {
+                try await cluster.eventually("the staleness is reported") {
                     reader.answers.last?.unconfirmedMs == 7000
                 }
                 standing.withLock { $0.isFenced = true }
@@ -188,14 +188,14 @@ import Testing
         }
     }
 
-    @Test("A reader at the end hears at once where that is, and then only of records")
+    @Test("A consumer at the log end gets one immediate response, and then only records")
     func firstAnswerComesAtOnce() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
             _ = try await cluster.produce(["old"], to: "t", at: 1)
             try await withClient(of: cluster) { client in
                 let (stream, reader) = try open(client, from: 1)
-                try await cluster.eventually("the first answer") { reader.answers.count == 1 }
+                try await cluster.eventually("the first response") { reader.answers.count == 1 }
                 #expect(reader.answers.first?.highWatermark == 1)
                 #expect(reader.answers.first?.recordBatches.isEmpty == true)
                 try await cluster.eventually("it waits") { try await waiting(cluster) == 1 }
@@ -215,17 +215,17 @@ import Testing
                 let (stream, _) = try open(client)
                 try await cluster.eventually("it waits") { try await waiting(cluster) == 1 }
                 stream.cancel()
-                try await cluster.eventually("nobody waits") { try await waiting(cluster) == 0 }
+                try await cluster.eventually("no fetch waits") { try await waiting(cluster) == 0 }
                 let (_, reader) = try open(client)
                 try await cluster.eventually("it waits") { try await waiting(cluster) == 1 }
                 client.close()
-                try await cluster.eventually("nobody waits") { try await waiting(cluster) == 0 }
+                try await cluster.eventually("no fetch waits") { try await waiting(cluster) == 0 }
                 #expect(reader.hasEnded)
             }
         }
     }
 
-    @Test("A reader that holds back is sent no more than its window, and the rest when it goes on")
+    @Test("A slow consumer is sent no more than its window, and the rest when it resumes")
     func slowReader() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -250,7 +250,7 @@ import Testing
                 }
                 let replica = try #require(
                     try cluster.manager(1).replica(topic: "t", partition: 0))
-                try await cluster.eventually("the answers take up no memory") {
+                try await cluster.eventually("the response memory is released") {
                     replica.environment.memory.usage(of: .responses).bytes == 0
                 }
                 stream.cancel()
@@ -287,7 +287,7 @@ import Testing
         }
     }
 
-    /// Opens a stream at a broker's own door.
+    /// Opens a stream through a broker's real handler.
     private func open(
         at broker: NodeID, of cluster: ReplicaCluster, _ prepare: (inout WireFetchRequest) -> Void
     ) throws -> (client: RPCClient, reader: Reader) {
@@ -306,17 +306,17 @@ import Testing
     }
 
     @Test(
-        "L24, P21: a stream sends its reader to a replica nearby, which serves until it falls behind"
+        "L24, P21: a stream redirects to a nearby replica, which serves until it falls behind"
     )
     func replicas() async throws {
         try await ReplicaCluster.run { cluster in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["a"], to: "t", at: 1)
-            // A leader names only followers that it has heard of lately, and else sends records itself.
+            // A leader names only followers with recent contact, and otherwise sends records itself.
             try await cluster.eventually("a replica is named") {
                 let asking = try open(at: 1, of: cluster) { $0.rack = "r2" }
                 defer { asking.client.close() }
-                try await cluster.eventually("the leader's word") {
+                try await cluster.eventually("the leader's response") {
                     asking.reader.hasEnded || !asking.reader.values.isEmpty
                 }
                 guard asking.reader.hasEnded else { return false }
@@ -327,7 +327,7 @@ import Testing
 
             let reading = try open(at: 2, of: cluster) { $0.fromReplica = true }
             defer { reading.client.close() }
-            try await cluster.eventually("what is there") { reading.reader.values == ["a"] }
+            try await cluster.eventually("the first record") { reading.reader.values == ["a"] }
             let late = try open(at: 2, of: cluster) { request in
                 request.fromReplica = true
                 request.minHighWatermark = 2

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Replicas
 
-/// Clients that read from replicas that follow (KIP-392), broker 1 being the leader.
+/// Fetching from followers (KIP-392); broker 1 is the leader.
 extension PendingFetchTests {
     private func withFollower(
         _ body: (ReplicaCluster, Replica, TopicPartition) async throws -> Void
@@ -32,17 +32,17 @@ extension PendingFetchTests {
             let (_, next) = try await start(follower, from: 1, fromReplica: true)
             #expect(next.outcome == nil)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            try await cluster.eventually("it is answered") { next.count == 1 }
+            try await cluster.eventually("the fetch completes") { next.count == 1 }
             let outcome = try #require(next.outcome).get()
             #expect(outcome.end == 2 && outcome.highWatermark == 2)
             #expect(try await readers(follower) == 0)
         }
     }
 
-    @Test("P13: a follower gives out nothing that it does not know to be committed")
+    @Test("P13: a follower serves only records below its high watermark")
     func followersServeBelowTheirHighWatermark() async throws {
         try await withFollower { cluster, follower, _ in
-            // Nothing is committed any more, as broker 3 can't fetch.
+            // The high watermark stalls, because broker 3 cannot fetch.
             try await cluster.cut(3, 1)
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             try await cluster.eventually("the follower has the record") {
@@ -70,19 +70,19 @@ extension PendingFetchTests {
 
             try await cluster.cut(2, 1)
             _ = try await cluster.produce(["third"], to: "t", at: 1, acks: .leader)
-            // Longer than a follower without a leader lets others wait.
+            // Longer than a follower without a leader lets other fetches wait.
             let begin = ContinuousClock.now
             let (_, never) = try await start(
                 follower, from: 0, maxWait: .seconds(3), fromReplica: true, minHighWatermark: 3)
-            try await cluster.eventually("its time is up") { never.count == 1 }
+            try await cluster.eventually("the fetch times out") { never.count == 1 }
             #expect(ContinuousClock.now - begin >= .seconds(3))
             #expect(never.refusal == .requestTimedOut)
-            #expect(never.outcome?.failure?.message.contains("below offset 2 of t-0") == true)
+            #expect(never.outcome?.failure?.message.contains("t-0 on broker 2 is 2,") == true)
 
             let (_, healed) = try await start(
                 follower, from: 0, fromReplica: true, minHighWatermark: 3)
             try await cluster.cut(2, 1, false)
-            try await cluster.eventually("it is answered") { healed.count == 1 }
+            try await cluster.eventually("the fetch completes") { healed.count == 1 }
             #expect(try #require(healed.outcome).get().end == 3)
         }
     }
@@ -100,23 +100,23 @@ extension PendingFetchTests {
         }
     }
 
-    @Test("L24: a follower that is cut off gives out what it has, and lets nobody wait for more")
+    @Test("L24: a partitioned follower serves what it has, and fails fetches that would wait")
     func aFollowerThatIsCutOffSendsItsReadersAway() async throws {
         try await withFollower { cluster, follower, _ in
             let (_, waiting) = try await start(follower, from: 1, fromReplica: true)
             #expect(waiting.outcome == nil)
             try await cluster.cut(2, 1)
-            try await cluster.eventually("it is sent away") { waiting.count == 1 }
+            try await cluster.eventually("the fetch fails") { waiting.count == 1 }
             #expect(waiting.refusal == .offsetNotAvailable)
             let (_, old) = try await start(follower, from: 0, fromReplica: true)
             #expect(try #require(old.outcome).get().end == 1)
             let (_, empty) = try await start(
                 follower, from: 1, maxWait: .zero, fromReplica: true)
             #expect(empty.refusal == .offsetNotAvailable)
-            // Somebody who has read the newest records elsewhere.
+            // A consumer that has read the newest records from another replica.
             _ = try await cluster.produce(["second"], to: "t", at: 1, acks: .leader)
             let (_, ahead) = try await start(follower, from: 2, fromReplica: true)
-            try await cluster.eventually("it hears so") { ahead.count == 1 }
+            try await cluster.eventually("the fetch fails") { ahead.count == 1 }
             #expect(ahead.refusal == .offsetNotAvailable)
         }
     }
@@ -124,10 +124,10 @@ extension PendingFetchTests {
     @Test func aFollowerThatIsNotInSyncLetsNobodyWait() async throws {
         try await withFollower { cluster, follower, id in
             let (_, waiting) = try await start(follower, from: 1, fromReplica: true)
-            // So that it does not come back at once.
+            // Keeps the follower from rejoining the ISR immediately.
             try await cluster.cut(2, 1)
             cluster.commit([.partitionChange(PartitionChange(id: id, isr: [1, 3]))])
-            try await cluster.eventually("it is sent away") { waiting.count == 1 }
+            try await cluster.eventually("the fetch fails") { waiting.count == 1 }
             #expect(waiting.refusal == .offsetNotAvailable)
         }
     }
@@ -136,7 +136,7 @@ extension PendingFetchTests {
         try await withFollower { cluster, follower, id in
             let (_, waiting) = try await start(follower, from: 1, fromReplica: true)
             cluster.elect(2, isr: [1, 2, 3], of: id)
-            try await cluster.eventually("it hears of it") { waiting.count == 1 }
+            try await cluster.eventually("the fetch fails") { waiting.count == 1 }
             #expect(waiting.refusal == .notLeaderOrFollower)
             _ = try await cluster.produce(["second"], to: "t", at: 2)
             let (_, next) = try await start(follower, from: 1, fromReplica: true)
@@ -144,7 +144,7 @@ extension PendingFetchTests {
         }
     }
 
-    @Test("P20: a follower without the records that were read does not guess what follows them")
+    @Test("P20: a follower rejects a fetch whose last fetched epoch it does not have")
     func aFollowerThatMayHaveOtherRecordsRefuses() async throws {
         try await withFollower { cluster, follower, id in
             let epoch = try cluster.partition(id).leaderEpoch.rawValue
@@ -164,7 +164,7 @@ extension PendingFetchTests {
         try await withFollower { cluster, follower, id in
             let epoch = try cluster.partition(id).leaderEpoch.rawValue
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            // Broker 3 misses the last record, and leads all the same.
+            // Broker 3 misses the last record, and is elected anyway.
             await cluster.stop(3)
             cluster.commit([.partitionChange(PartitionChange(id: id, isr: [1, 2]))])
             _ = try await cluster.produce(["lost"], to: "t", at: 1)
@@ -178,7 +178,7 @@ extension PendingFetchTests {
                 follower, from: 3, maxWait: .seconds(20), lastReadEpoch: epoch, fromReplica: true)
             try await cluster.eventually("it is refused") { answer.count == 1 }
             #expect(answer.outcome?.failure != nil)
-            // The high watermark does not tell: it is 3 before the cut, too.
+            // The high watermark alone is not enough: it is also 3 before the truncation.
             let newEpoch = try cluster.partition(id).leaderEpoch
             try await cluster.eventually("2 has what 3 has") {
                 try await follower.eventLoop.submit {

@@ -57,7 +57,7 @@ struct GroupCoordinationTests {
         }
     }
 
-    @Test("What nobody can have read is not committed from outside, and unknown topics are named")
+    @Test("A non-member cannot commit past the log end, or for an unknown topic")
     func nonsense() async throws {
         try await withClients(brokers: [1]) { cluster, clients in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -74,14 +74,14 @@ struct GroupCoordinationTests {
         }
     }
 
-    @Test("Members share a topic through any broker, and one that leaves gives all to the others")
+    @Test("Members join through any broker, and a leaving member's partitions are reassigned")
     func members() async throws {
         try await withClients { cluster, clients in
             _ = try cluster.createTopic("t", partitions: 4)
             let first = try clients[0].join(request("g", topics: ["t"]))
             try await cluster.eventually("the first has all") { first.assigned?.count == 4 }
             let second = try clients[1].join(request("g", topics: ["t"]))
-            try await cluster.eventually("the first gives up half") { first.assigned?.count == 2 }
+            try await cluster.eventually("the first revokes half") { first.assigned?.count == 2 }
             #expect(second.assigned?.isEmpty ?? true)
 
             let member = try #require(first.member)
@@ -101,7 +101,7 @@ struct GroupCoordinationTests {
             try await cluster.eventually("the first has all again") { first.assigned?.count == 4 }
             #expect(first.error == nil && !first.hasEnded)
             first.cancel()
-            try await cluster.eventually("nobody is left") {
+            try await cluster.eventually("the group is empty") {
                 var describe = WireDescribeGroupRequest()
                 describe.group = "g"
                 let group: WireDescribeGroupResponse = try await clients[2].call(
@@ -111,7 +111,7 @@ struct GroupCoordinationTests {
         }
     }
 
-    @Test("A member comes back to the next coordinator with what it has")
+    @Test("A member keeps its assignment when it rejoins at the next coordinator")
     func takeover() async throws {
         try await withClients { cluster, clients in
             _ = try cluster.createTopic("t", partitions: 2)
@@ -141,7 +141,7 @@ struct GroupCoordinationTests {
     }
 
     @Test(
-        "Without controllers groups go on as long as the replicas confirm their coordinator, and no longer"
+        "Without controllers, a coordinator serves only as long as the replicas confirm its leadership"
     )
     func withoutControllers() async throws {
         try await withClients { cluster, clients in
@@ -159,7 +159,7 @@ struct GroupCoordinationTests {
                     offset, of: "t", for: "g", as: stream.member)
                 #expect(result.error == "")
                 #expect(try await clients[2].committed(of: "t", for: "g") == offset)
-                // More than is read at once when the groups are loaded again.
+                // More than one read returns when the coordinator reloads.
                 for _ in 0..<300 where offset == 1 {
                     _ = try await clients[1].commit(
                         offset, of: "t", for: "g", as: stream.member,
@@ -183,7 +183,7 @@ struct GroupCoordinationTests {
         }
     }
 
-    @Test("A coordinator that can't write says so, and remembers what it had told")
+    @Test("A coordinator below min ISR rejects commits, and recovers with the ISR")
     func belowMinISR() async throws {
         try await withClients { cluster, clients in
             _ = try cluster.createTopic("t")
@@ -192,7 +192,7 @@ struct GroupCoordinationTests {
             let place = try cluster.place(of: "g")
             let leader = try #require(try cluster.partition(place).leader)
             let others = [NodeID(1), 2, 3].filter { $0 != leader }
-            // Followers that can't reach the leader do not come back into the ISR.
+            // Followers that cannot reach the leader do not rejoin the ISR.
             for other in others { try await cluster.cut(other, leader) }
             cluster.elect(leader, isr: [leader], of: place)
             let client = clients[Int(leader.rawValue) - 1]
@@ -205,14 +205,14 @@ struct GroupCoordinationTests {
                 }
             }
             for other in others { try await cluster.cut(other, leader, false) }
-            try await cluster.eventually("commits are taken again") {
+            try await cluster.eventually("commits are accepted again") {
                 try await client.commit(2, of: "t", for: "g").error == ""
             }
             #expect(try await client.committed(of: "t", for: "g") == 2)
         }
     }
 
-    @Test("A topic that is made again under its name does not inherit what was read of the old one")
+    @Test("A recreated topic does not inherit the committed offsets of the old one")
     func deletedTopic() async throws {
         try await withClients(brokers: [1]) { cluster, clients in
             let old = try cluster.createTopic("t", replicas: [1])
@@ -226,7 +226,7 @@ struct GroupCoordinationTests {
         }
     }
 
-    @Test("Records come by the stream from wherever they are, and a gap is told")
+    @Test("A member's stream delivers records from every leader, and reports a gap")
     func records() async throws {
         try await withClients { cluster, clients in
             _ = try cluster.createTopic("t", partitions: 3)
@@ -251,7 +251,7 @@ struct GroupCoordinationTests {
             var join = request("g", topics: ["t"])
             join.records = WireRecordDelivery()
             let stream = try clients[1].join(join)
-            try await cluster.eventually("all that is there") {
+            try await cluster.eventually("all existing records") {
                 Set(stream.records.flatMap(\.records).map(\.value.text))
                     == ["0c", "1a", "1b", "2a", "2b"]
             }
@@ -265,7 +265,7 @@ struct GroupCoordinationTests {
         }
     }
 
-    @Test("G9: a member that begins at the end learns where that is, and its group goes on there")
+    @Test("G9: a member that starts at the latest offset learns it, and its group resumes there")
     func latestRecords() async throws {
         try await withClients(brokers: [1]) { cluster, clients in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -273,7 +273,7 @@ struct GroupCoordinationTests {
             var join = request("g", topics: ["t"])
             join.records.reset = .latest
             let first = try clients[0].join(join)
-            try await cluster.eventually("where it begins") { first.records.count == 1 }
+            try await cluster.eventually("the start offset") { first.records.count == 1 }
             #expect(first.records[0].nextOffset == 2 && first.records[0].records.isEmpty)
             #expect(!first.records[0].hasGapStart)
             let member = try #require(first.member)
@@ -289,13 +289,13 @@ struct GroupCoordinationTests {
     }
 
     @Test(
-        "A member that tells its rack reads from its broker's replica, and misses nothing where that falls behind"
+        "A member with a rack reads from its broker's replica, and misses nothing when that falls behind"
     )
     func nearRecords() async throws {
         try await withClients { cluster, clients in
             _ = try cluster.createTopic("t")
             _ = try await cluster.produce(["a"], to: "t", at: 1)
-            // Broker 2 coordinates the group, so that only its records are cut off below.
+            // Broker 2 coordinates the group, so that the network partition below affects only the records.
             let group = try #require(
                 (0..<100).map { "g\($0)" }.first { coordinatingPartition(of: $0, count: 2) == 1 })
             var join = request(group, topics: ["t"])
@@ -311,8 +311,8 @@ struct GroupCoordinationTests {
                 }.get()
             }
             try await cluster.eventually("it waits at the follower") {
-                // A leader that has not heard of its follower lately serves the member itself, and only a new
-                // member asks again at once.
+                // Without recent contact with its follower, the leader serves the member itself, and only a new member
+                // asks for a replica again immediately.
                 if try await waiting(at: 1) > 0 {
                     stream.cancel()
                     try await cluster.eventually("it has left") { try await waiting(at: 1) == 0 }
@@ -326,7 +326,7 @@ struct GroupCoordinationTests {
 
             try await cluster.cut(2, 1)
             _ = try await cluster.produce(["c"], to: "t", at: 1, acks: .leader)
-            try await cluster.eventually("it is sent away") { try await waiting(at: 2) == 0 }
+            try await cluster.eventually("it is redirected") { try await waiting(at: 2) == 0 }
             try await cluster.cut(2, 1, false)
             _ = try await cluster.produce(["d"], to: "t", at: 1)
             try await cluster.eventually("everything, once") { values() == ["a", "b", "c", "d"] }
@@ -335,7 +335,7 @@ struct GroupCoordinationTests {
     }
 
     @Test(
-        "Thousands of groups are found again by the next coordinator")
+        "The next coordinator loads thousands of groups")
     func manyGroups() async throws {
         try await withClients(brokers: [1]) { cluster, clients in
             _ = try cluster.createTopic("t", replicas: [1])
@@ -360,7 +360,7 @@ struct GroupCoordinationTests {
         }
     }
 
-    @Test("Damaged and unknown records do not keep a coordinator from loading")
+    @Test("Corrupt and unknown records do not keep a coordinator from loading")
     func damage() {
         let good = GroupRecord.offset(
             group: "g",
@@ -382,7 +382,7 @@ struct GroupCoordinationTests {
             if let record = try GroupRecord(stored) { read.append(record) }
         }
         #expect(read == [good, good])
-        // What is of kind 99 is only unknown.
+        // The record of type 99 is unknown, not corrupt.
         #expect(damage.count == 2)
     }
 }

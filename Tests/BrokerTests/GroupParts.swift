@@ -17,7 +17,7 @@ import Testing
 @testable import RPCServer
 @testable import Replicas
 
-/// What a broker of a `ReplicaCluster` has for groups, and for clients that read.
+/// The group and fetch components of one broker in a `ReplicaCluster`.
 final class GroupParts: Sendable {
     let metadata: BrokerMetadata
     let coordinators: BrokerCoordinators
@@ -52,7 +52,7 @@ final class GroupParts: Sendable {
             producerIDs: ProducerIDs { 0..<1_000 }, peers: peers, authorizer: security.authorizer)
     }
 
-    /// Coordinates for whatever the broker leads from now on; on the control loop.
+    /// Starts coordinators for the partitions that the broker leads; on the control loop.
     func follow(_ replicas: ReplicaManager) {
         coordinators.follow(
             replicas,
@@ -67,7 +67,7 @@ final class GroupParts: Sendable {
         if security.authorizer.mode == .enforce { TestUser.identifyCallers(in: &router) }
     }
 
-    /// What clients that speak Kafka's protocol are served without a controller.
+    /// The Kafka APIs that work without a controller.
     var kafkaRoutes: KafkaRoutes {
         KafkaRoutes(handlers: [
             KafkaProduce(partitions: partitions), KafkaFetch.Handler(partitions: partitions),
@@ -133,7 +133,7 @@ final class GroupClient: Sendable {
         return try #require(answer.results.first)
     }
 
-    /// What the group has committed in partition 0 of `topic`.
+    /// The group's committed offset for partition 0 of `topic`.
     func committed(of topic: String, for group: String) async throws -> Int64? {
         var request = WireFetchOffsetsRequest()
         request.group = group
@@ -156,7 +156,7 @@ final class GroupClient: Sendable {
     }
 }
 
-/// What a member has heard by its stream.
+/// Records the events of a member's stream.
 final class GroupStream: Sendable {
     private struct State {
         var events: [WireGroupEvent] = []
@@ -190,10 +190,10 @@ final class GroupStream: Sendable {
     var hasEnded: Bool { state.withLock { $0.end != nil } }
     var error: Failure? { state.withLock { $0.end ?? nil } }
 
-    /// The member's id and epoch, by the newest event.
+    /// The member's id and epoch in the latest event.
     var member: (id: String, epoch: Int32)? { events.last.map { ($0.memberID, $0.memberEpoch) } }
 
-    /// The partitions that the member was given last.
+    /// The member's latest assignment.
     var assigned: [WireAssignedPartition]? {
         events.last { $0.event.map { if case .assignment = $0 { true } else { false } } ?? false }?
             .assignment.partitions

@@ -12,9 +12,9 @@ import Transactions
 @testable import Quorum
 @testable import Replicas
 
-/// Which requests a broker serves itself, which it passes on, and what it tells everybody else.
+/// Which requests a broker serves, forwards or rejects.
 @Suite struct PartitionServiceTests {
-    /// Stands for the other brokers: answers at once and notes who was asked.
+    /// Fakes the other brokers: responds immediately, and records each request.
     private final class Peers: LeaderPeers {
         let asked = Mutex<[String]>([])
 
@@ -108,7 +108,7 @@ import Transactions
         }
     }
 
-    /// Broker 1 leads `t`, broker 2 leads `far` and, as its only replica, `elsewhere`, and nobody leads `lost`.
+    /// Broker 1 leads `t`; broker 2 leads `far` and is the only replica of `elsewhere`; `lost` has no leader.
     private func withBroker(
         isFenced: Bool = false, _ body: (Broker) async throws -> Void
     ) async throws {
@@ -210,7 +210,7 @@ import Transactions
                 var request = FetchRecordsRequest(partition: partition, offset: 0)
                 request.fromReplica = true
                 let answer = await broker.ask(request)
-                // This broker is one of the replicas of `far`, and about to make it.
+                // This broker is a replica of `far`, but has not opened it yet.
                 let code: ErrorCode = topic == "far" ? .leaderNotAvailable : .offsetOutOfRange
                 #expect(answer.failure?.code == code)
             }
@@ -253,7 +253,7 @@ import Transactions
             let answer = await broker.ask(latest("far"), mayBePassedOn: false)
             let refusal = Failure(
                 .notLeaderOrFollower,
-                "broker 2 at two:9 leads far-0; refresh the metadata and go there",
+                "broker 2 at two:9 leads far-0; refresh the metadata and retry there",
                 currentLeader: CurrentLeader(
                     id: 2, epoch: 0, host: "two", port: 9, topic: TopicID(high: 0, low: 2)))
             #expect(throws: refusal) { try answer.get() }
@@ -274,7 +274,7 @@ import Transactions
     ) async throws {
         try await withBroker { broker in
             guard case .failure(let error) = await broker.ask(latest(topic, partition)) else {
-                Issue.record("it was answered")
+                Issue.record("the request succeeded")
                 return
             }
             #expect(error.code == code)
@@ -284,7 +284,7 @@ import Transactions
     @Test func fencedBrokersLetNobodyRead() async throws {
         try await withBroker(isFenced: true) { broker in
             guard case .failure(let error) = await broker.ask(latest("t")) else {
-                Issue.record("it was answered")
+                Issue.record("the request succeeded")
                 return
             }
             #expect(error.code == .notLeaderOrFollower)

@@ -9,12 +9,12 @@ import Testing
 @testable import NodeCore
 @testable import Replicas
 
-/// Fetches that wait, on the loop of a real replica.
+/// Long-polling fetches on a real replica.
 @Suite struct PendingFetchTests {
-    /// Stands for the connection.
+    /// Stands in for the connection.
     let owner = ObjectIdentifier(PendingFetchTests.self)
 
-    /// The answer of one fetch, once there is one.
+    /// Records the response to one fetch.
     final class Answer: Sendable {
         private struct State {
             var outcome: Result<FetchOutcome, Failure>?
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test("P20: a reader whose last records were lost learns of it instead of getting others")
+    @Test("P20: a consumer whose last records were truncated gets an error, not other records")
     func truncationIsTold() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             let id = TopicPartition(
@@ -113,7 +113,7 @@ import Testing
             #expect(answer.outcome == nil)
             #expect(try await readers(replica) == 1)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
-            try await cluster.eventually("it is answered") { answer.count == 1 }
+            try await cluster.eventually("the fetch completes") { answer.count == 1 }
             #expect(try answer.outcome?.get().end == 2)
             #expect(try await readers(replica) == 0)
         }
@@ -127,12 +127,12 @@ import Testing
             _ = try await cluster.produce(["second"], to: "t", at: 1)
             #expect(answer.outcome == nil)
             for number in 0..<5 { _ = try await cluster.produce(["\(number)"], to: "t", at: 1) }
-            try await cluster.eventually("it is answered") { answer.count == 1 }
+            try await cluster.eventually("the fetch completes") { answer.count == 1 }
             #expect(try #require(try answer.outcome?.get()).batches.readableBytes >= 200)
         }
     }
 
-    @Test("A fetch whose records fill its limit does not wait for bytes that can't be added")
+    @Test("A fetch that has reached maxBytes does not wait for minBytes")
     func moreThanFits() async throws {
         try await withReplica { cluster, replica in
             for number in 0..<5 { _ = try await cluster.produce(["\(number)"], to: "t", at: 1) }
@@ -149,14 +149,14 @@ import Testing
             #expect(try #require(now.outcome).get().batches.readableBytes == 0)
             let (_, soon) = try await start(
                 replica, from: 0, minBytes: 10_000, maxWait: .milliseconds(5))
-            try await cluster.eventually("it is answered") { soon.count == 1 }
+            try await cluster.eventually("the fetch completes") { soon.count == 1 }
             #expect(try #require(soon.outcome).get().end == 1)
             #expect(try await readers(replica) == 0)
         }
     }
 
     @Test(
-        "A reader that waits hears soon that no controller confirms the broker, or that it is fenced"
+        "A waiting fetch completes soon after the broker loses its controller or is fenced"
     )
     func brokerThatMayLeadNoLonger() async throws {
         try await withReplica { cluster, replica in
@@ -169,7 +169,7 @@ import Testing
                     standing.unconfirmedTime = .seconds(7)
                     standing.isFenced = isFenced
                 }
-                try await cluster.eventually("it is answered") { answer.count == 1 }
+                try await cluster.eventually("the fetch completes") { answer.count == 1 }
                 switch try #require(answer.outcome) {
                 case .success(let outcome):
                     #expect(!isFenced && outcome.unconfirmedMilliseconds == 7_000)
@@ -188,7 +188,7 @@ import Testing
             #expect(try await readers(replica) == 0)
             _ = try await cluster.produce(["second"], to: "t", at: 1)
             #expect(answer.count == 0)
-            // Given up before it began.
+            // Cancelled before it started.
             let request = FetchRecordsRequest(
                 partition: PartitionName(topic: "t", partition: 0), offset: 0,
                 maxWait: .milliseconds(1))
@@ -212,7 +212,7 @@ import Testing
             let (_, answer) = try await start(replica, from: 1)
             #expect(answer.outcome == nil)
             cluster.elect(2, isr: [1, 2, 3], of: id)
-            try await cluster.eventually("it is answered") { answer.count == 1 }
+            try await cluster.eventually("the fetch completes") { answer.count == 1 }
             #expect(throws: Failure.self) { try answer.outcome?.get() }
             guard case .failure(let error)? = answer.outcome else { return }
             #expect(error.code == .notLeaderOrFollower)
@@ -226,7 +226,7 @@ import Testing
         try await withReplica { _, replica in
             let (_, answer) = try await start(replica, from: offset, epoch: epoch)
             guard case .failure(let error)? = answer.outcome else {
-                Issue.record("it was not refused")
+                Issue.record("the fetch was not rejected")
                 return
             }
             #expect(error.code == code)

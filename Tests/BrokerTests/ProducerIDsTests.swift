@@ -4,7 +4,7 @@ import Testing
 @testable import BrokerServices
 
 struct ProducerIDsTests {
-    /// A producer that took the refusal for final would send its batches without numbers, and write some of them twice.
+    /// After a fatal error, a producer would disable idempotence and could write duplicates.
     @Test func aBrokerThatIsNotRegisteredYetIsAskedAgain() async throws {
         let ids = ProducerIDs {
             throw Failure(.staleBrokerEpoch, "broker 1 is not registered with epoch -1")

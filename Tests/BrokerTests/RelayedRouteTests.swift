@@ -4,7 +4,7 @@ import Testing
 
 @testable import BrokerServices
 
-/// Whom a broker asks for the records of clients that leave that to it.
+/// Which replica a broker fetches from on a client's behalf.
 @Suite struct RelayedRouteTests {
     private static let start = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
 
@@ -23,7 +23,7 @@ import Testing
             pauses.append((now - refusal).nanoseconds / 1_000_000_000)
         }
         #expect(pauses == [1, 2, 4, 8, 16, 32, 60, 60])
-        // One that has served for some time is tried again soon.
+        // The backoff is reset after a replica has served for a while.
         route.suggested(2, now: now)
         now = now + .minutes(3)
         route.refused(now: now)

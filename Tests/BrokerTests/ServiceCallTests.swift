@@ -5,7 +5,7 @@ import Testing
 
 @testable import NodeCore
 
-/// The one answer of a call to a service, and what ends one that nobody waits for.
+/// Completion and cancellation of service calls.
 @Suite struct ServiceCallTests {
     static let caller = Caller(
         address: "127.0.0.1:1", listener: "PLAINTEXT", connection: ObjectIdentifier(Answers.self))

@@ -2,9 +2,9 @@ import Testing
 
 @testable import Replicas
 
-/// The record with the largest timestamp, found by asking for the first record since some time.
+/// Finding the record with the largest timestamp by repeated timestamp lookups.
 @Suite struct NewestRecordSearchTests {
-    /// - Returns: the place of the record, and how many questions it took.
+    /// Returns the record's index and the number of lookups.
     private func find(in timestamps: [Int64]) -> (place: Int?, questions: Int) {
         var search = NewestRecordSearch()
         var place: Int?

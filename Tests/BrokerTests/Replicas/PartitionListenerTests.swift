@@ -10,7 +10,7 @@ import Testing
 
 @testable import Replicas
 
-/// Writes down what it hears of one partition.
+/// Records the events of one partition.
 private final class Diary: PartitionListener, Sendable {
     enum Entry: Equatable {
         case startedLeading(LeaderEpoch)
@@ -21,9 +21,9 @@ private final class Diary: PartitionListener, Sendable {
     }
 
     private let entries = Mutex<[Entry]>([])
-    /// Where it begins, if not at the log start.
+    /// The first offset to deliver.
     private let start: Offset
-    /// Called on the partition's event loop with each piece, after it was written down.
+    /// Called on the partition's event loop after each delivery is recorded.
     private let onCommitted: @Sendable (LeaderEpoch) -> Void
 
     init(start: Offset = 0, onCommitted: @escaping @Sendable (LeaderEpoch) -> Void = { _ in }) {
@@ -35,7 +35,7 @@ private final class Diary: PartitionListener, Sendable {
 
     func isLoaded(in epoch: LeaderEpoch) -> Bool { all.contains(.loaded(epoch)) }
 
-    /// The values that came in one epoch, each shortened to its first word.
+    /// The values delivered in one epoch, each shortened to its first word.
     func values(in epoch: LeaderEpoch) -> [String] {
         all.flatMap { entry in
             if case .records(let values, epoch) = entry { values } else { [String]() }
@@ -59,7 +59,7 @@ private final class Diary: PartitionListener, Sendable {
                 values.append(String(value.prefix { $0 != " " }))
             }
         } catch {
-            Issue.record("what was delivered can't be read: \(error)")
+            Issue.record("cannot read the delivered batches: \(error)")
         }
         add(.records(values, epoch))
         onCommitted(epoch)
@@ -70,7 +70,7 @@ private final class Diary: PartitionListener, Sendable {
     func removed() { add(.removed) }
 }
 
-@Suite("A partition is followed inside its broker", .timeLimit(.minutes(10)))
+@Suite("Partition listeners", .timeLimit(.minutes(10)))
 struct PartitionListenerTests {
     private func follow(
         _ topic: String, at broker: NodeID, of cluster: ReplicaCluster, with diary: Diary
@@ -79,7 +79,7 @@ struct PartitionListenerTests {
         try await manager.controlLoop.submit { manager.follow(topic: topic) { _ in diary } }.get()
     }
 
-    @Test("Whoever takes over hears everything from the start, then what comes, and when it ends")
+    @Test("A new leader's listener gets existing records, new records, and the end of leadership")
     func takeover() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -88,7 +88,7 @@ struct PartitionListenerTests {
             try await follow("t", at: 2, of: cluster, with: second)
             for value in ["a", "b"] { _ = try await cluster.produce([value], to: "t", at: 1) }
             let old = try cluster.partition(id).leaderEpoch
-            try await cluster.eventually("1 has heard both") {
+            try await cluster.eventually("1 has received both") {
                 first.values(in: old) == ["a", "b"]
             }
             #expect(second.all.isEmpty)
@@ -96,24 +96,24 @@ struct PartitionListenerTests {
             cluster.elect(2, isr: [1, 2, 3], of: id)
             let new = try cluster.partition(id).leaderEpoch
             try await cluster.eventually("2 has loaded") { second.isLoaded(in: new) }
-            // All that 1 has acknowledged is there by now.
+            // Everything that broker 1 acknowledged has been delivered.
             #expect(second.values(in: new) == ["b"])
             _ = try await cluster.produce(["c"], to: "t", at: 2)
-            try await cluster.eventually("2 hears more") { second.values(in: new) == ["b", "c"] }
-            try await cluster.eventually("1 hears of its end") {
+            try await cluster.eventually("2 gets more") { second.values(in: new) == ["b", "c"] }
+            try await cluster.eventually("1 stops leading") {
                 first.all.last == .stoppedLeading(old)
             }
             #expect(first.values(in: old) == ["a", "b"])
 
             cluster.commit([.removeTopic(id.topic)])
-            try await cluster.eventually("both hear that it is gone") {
+            try await cluster.eventually("both are notified of the removal") {
                 first.all.last == .removed
                     && second.all.suffix(2) == [.stoppedLeading(new), .removed]
             }
         }
     }
 
-    @Test("Who stops leading while it loads hears nothing more of that epoch")
+    @Test("A listener that stops leading while it loads gets nothing more of that epoch")
     func lossWhileLoading() async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             let id = TopicPartition(
@@ -131,7 +131,7 @@ struct PartitionListenerTests {
                 replica.handle(.assigned(assignment, replica.settings))
             }
             try await follow("t", at: 1, of: cluster, with: diary)
-            try await cluster.eventually("it has loaded anew") { diary.isLoaded(in: old.next) }
+            try await cluster.eventually("it has reloaded") { diary.isLoaded(in: old.next) }
             #expect(
                 diary.all == [
                     .startedLeading(old), .records(["a"], old), .stoppedLeading(old),
@@ -141,7 +141,7 @@ struct PartitionListenerTests {
         }
     }
 
-    @Test("Records that a follower had to give up are never heard of")
+    @Test("Truncated records are never delivered")
     func truncation() async throws {
         try await ReplicaCluster.run { cluster in
             let id = TopicPartition(topic: try cluster.createTopic("t"), partition: 0)
@@ -170,7 +170,7 @@ struct PartitionListenerTests {
         }
     }
 
-    @Test("A log with holes, as compaction leaves them, loads to its end, also after a restart")
+    @Test("A compacted log with gaps loads to its end, also after a restart")
     func compactionAndRestart() async throws {
         let quick: @Sendable (inout ReplicaManager.Options) -> Void = { options in
             options.cleaner.backoff = .milliseconds(20)
