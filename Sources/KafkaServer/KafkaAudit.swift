@@ -5,14 +5,14 @@ import NIOCore
 import NodeCore
 import Synchronization
 
-/// An API of Kafka's protocol that makes administrative changes, which `KafkaRoutes` writes to the audit log.
+/// A Kafka API that makes administrative changes, which `KafkaRoutes` writes to the audit log.
 protocol AuditedAPI: KafkaAPI {
     /// - Parameter response: `nil` if there is none; `audit` has the failure then.
     static func record(_ request: Request, _ response: Response?, in audit: ChangeAudit)
 }
 
 extension KafkaRoutes {
-    /// Returns what writes a request to the audit log, given its response or `nil`; `nil` if it is not audited.
+    /// Returns a closure that audits the request given its response or `nil`; `nil` if the request is not audited.
     static func auditor<API: KafkaAPI>(
         of request: API.Request, _ call: KafkaCall<API>, as api: (any AuditedAPI.Type)?
     ) -> (@Sendable ((any Sendable)?) -> Void)? {
@@ -21,7 +21,7 @@ extension KafkaRoutes {
         return { api.record(erased: request, $0, in: audit) }
     }
 
-    /// The handler, and for an `AuditedAPI` what writes its requests and their outcomes to the audit log.
+    /// Wraps the handler of an `AuditedAPI` so that its requests and their outcomes are written to the audit log.
     static func auditing<API: KafkaAPI>(
         _ handler: @escaping @Sendable (API.Request, KafkaCall<API>) -> Void
     ) -> @Sendable (API.Request, KafkaCall<API>) -> Void {
@@ -33,7 +33,7 @@ extension KafkaRoutes {
             let (exchange, eventLoop) = (call.exchange, call.eventLoop)
             exchange.onOutcome.withLock { hook in
                 hook = { response in
-                    // X4: a large request has many lines, also if it ends on the connection's loop.
+                    // X4: a large request yields many lines, so write them on its own loop, not on the connection's.
                     if eventLoop.inEventLoop {
                         record(response)
                     } else {
@@ -204,7 +204,7 @@ extension Kafka.AlterConfigs: AuditedAPI {
             let name = configResource(resource.resourceType, resource.resourceName)
             audit.record(
                 name,
-                "replace all by: "
+                "replace all with: "
                     + resource.configs.map { ChangeAudit.config($0.name, $0.value) }.joined(
                         separator: ", "),
                 errors: errors.of(name))
@@ -271,7 +271,7 @@ extension Kafka.OffsetDelete: AuditedAPI {
 
 // MARK: ACLs and users
 
-/// Records the addition or deletion of an ACL in the words of `AccessChange`.
+/// Records the addition or deletion of an ACL, in the format of `AccessChange`.
 private func recordACL(
     exists: Bool, _ acl: Kafka.CreateAcls.Request.Rule, error: ErrorCode?, in audit: ChangeAudit
 ) {

@@ -9,14 +9,13 @@ import Port
 import RPC
 import Telemetry
 
-/// One connection of a client that speaks Kafka's protocol.
+/// A Kafka protocol client connection.
 ///
-/// Requests take effect in their order, and are answered in it. One begins when those before it are answered; only
-/// produce requests, of which clients send several without waiting, begin while earlier ones wait for replicas. A
-/// client may send ahead a bounded number of bytes and requests; beyond it, and while a request waits for
-/// memory, nothing is read.
+/// Requests take effect and get their responses in order. Only produce requests are pipelined; any other starts once
+/// all earlier ones have completed. Reading pauses at a limit of queued bytes and requests, and while a request waits
+/// for memory.
 ///
-/// `@unchecked Sendable`: all state is touched on `eventLoop` only.
+/// `@unchecked Sendable`: confined to `eventLoop`.
 final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = Never
@@ -24,16 +23,16 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     private enum Life {
         case open
-        /// Takes no new requests, and ends with the last answer.
+        /// Accepts no new requests, and closes after the last response.
         case ending
         case ended
     }
 
-    /// Requests that may wait on one connection.
+    /// The maximum number of queued requests.
     private static let maxRequests = 100
-    /// The bytes of complete requests above which nothing more is read.
+    /// Reading pauses above this total size of queued requests.
     private static let maxBytesAhead = 16 << 20
-    /// What a request counts beside its bytes.
+    /// The memory charged per request in addition to its size.
     private static let overheadBytes = 1 << 10
 
     let signIn: KafkaSignIn
@@ -49,22 +48,22 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     private var context: ChannelHandlerContext?
     private var life = Life.open
     private var frames: KafkaFrames
-    /// Those without an answer, in their order.
+    /// The requests without a response, in order.
     private var exchanges = Deque<KafkaExchange>()
-    /// How many of them, from the first on, have begun.
+    /// How many `exchanges`, from the first, have started.
     private var begunCount = 0
-    /// The bytes of `exchanges`.
+    /// The total size of `exchanges`.
     private var requestBytes = 0
-    /// What was received behind the length of a request that waits for memory.
+    /// The bytes received after the size prefix of a request that waits for memory.
     private var unread = ByteBuffer()
     private var isAuthenticated = false
     private(set) var requestMark = 0
-    /// `advance` is on the stack: handlers may answer at once.
+    /// Guards `advance` against reentry, since handlers may respond synchronously.
     private var isAdvancing = false
-    /// The channel wanted to read, and may not yet.
+    /// The channel has requested a read, which is deferred.
     private var isReadHeldBack = false
     private var isRetryScheduled = false
-    /// The next request waits for a quota, and nothing is read meanwhile (KIP-219).
+    /// The next request waits for a quota, and reading is paused (KIP-219).
     private var isThrottled = false
     private var openedFetchSession: KafkaFetchSession?
     private var isRevocationCheckScheduled = false
@@ -122,11 +121,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             receive(received)
             return advance()
         }
-        // The channel reads by itself when the client has closed its end.
+        // NIO reads without being asked when the client has closed its end.
         keep(received)
     }
 
-    /// Cuts `bytes` into requests, up to the first one that has to wait for memory.
+    /// Splits `bytes` into requests, up to the first one that has to wait for memory.
     private func receive(_ bytes: ByteBuffer) {
         var rest = bytes
         do throws(Failure) {
@@ -149,12 +148,13 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     private func admit(_ length: Int) -> Bool {
+        // X1: a request is admitted before its buffer is allocated.
         memory.admit(length + Self.overheadBytes) {
             self.eventLoop.execute { self.retryAdmission() }
         }
     }
 
-    /// Copies `bytes`, which would else keep a whole receive buffer.
+    /// Copies `bytes`, which would otherwise retain a whole receive buffer.
     private func keep(_ bytes: ByteBuffer) {
         unread.writeImmutableBuffer(bytes)
         memory.take(bytes.readableBytes)
@@ -181,7 +181,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         let count = frame.readableBytes
         requestBytes += count
         var body = frame
-        // A request whose header can't be read is served by nobody.
+        // A request with an unreadable header gets no route, and closes the connection when it starts.
         let header =
             (try? KafkaRequestHeader(from: &body))
             ?? KafkaRequestHeader(apiKey: -1, version: -1, correlationID: 0, clientID: nil)
@@ -190,7 +190,6 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
                 header, body: body, byteCount: count, route: door.routes[header.apiKey], on: self))
     }
 
-    /// The partitions that the client reads.
     var fetchSession: KafkaFetchSession {
         if let openedFetchSession { return openedFetchSession }
         let session = KafkaFetchSession(on: eventLoop, memory: memory)
@@ -198,10 +197,9 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         return session
     }
 
-    /// An exchange knows what its client gets.
     func exchangeEnded() { advance() }
 
-    /// Begins requests and sends answers whose turn it is.
+    /// Sends completed responses and starts queued requests, in order.
     private func advance() {
         guard !isAdvancing else { return }
         isAdvancing = true
@@ -215,7 +213,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             } else if mayBegin, !waitsForQuota(exchanges[begunCount]) {
                 begunCount += 1
                 let next = exchanges[begunCount - 1]
-                // Any other may wait for as long as its client likes.
+                // Only produce requests count: others may wait for as long as the client wants.
                 if next.isPipelined { memory.beginWrite() }
                 next.begin()
             } else {
@@ -252,7 +250,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
         if begunCount == 0 { return true }
         let last = exchanges[begunCount - 1]
-        // What follows a request that ends the connection has no effect.
+        // Requests behind one that closes the connection must have no effect.
         if case .hangUp? = last.ending { return false }
         return exchanges[begunCount].isPipelined && last.isPipelined && !last.blocksPipeline
     }
@@ -295,7 +293,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
             }
             if self.begunCount == 0, !self.signIn.isCurrent {
                 self.hangUp(because: "the password or token is no longer valid")
-                // Without waiting for a client that does not read its responses.
+                // Do not wait for a client that does not read its responses.
                 self.context?.close(promise: nil)
             } else if self.begunCount > 0 || self.caller.hasRevocableCredential {
                 self.scheduleRevocationCheck()
@@ -315,7 +313,7 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         context.fireChannelWritabilityChanged()
     }
 
-    /// Lets the channel read, if it wants to and there is room.
+    /// Performs a deferred read, if the limits allow it.
     private func readAgain() {
         guard isReadHeldBack, !isThrottled, !frames.isWaiting, exchanges.count < Self.maxRequests,
             requestBytes <= Self.maxBytesAhead
@@ -324,13 +322,13 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         context?.read()
     }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// Closes the connection when the answers that are written are sent.
+    /// Closes the connection once the written responses are sent.
     private func hangUp(because reason: String) {
         guard life != .ended else { return }
         door.logger.debug(
-            "closed a connection of Kafka's protocol",
+            "Closing a Kafka protocol connection",
             metadata: ["peer": "\(caller.address)", "reason": "\(reason)"])
         closeWhenSent()
         end()
@@ -345,11 +343,11 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: isSent)
     }
 
-    /// Nobody waits for an answer any more.
+    /// Cancels all pending requests and closes the fetch session.
     private func end() {
         guard life != .ended else { return }
         life = .ended
-        // What the account counts for a request that is not complete is released when the channel closes.
+        // The memory of a partially received request is released when the channel closes.
         let exchanges = exchanges
         self.exchanges = []
         begunCount = 0
@@ -363,15 +361,15 @@ final class KafkaConnection: ChannelDuplexHandler, @unchecked Sendable {
 }
 
 extension KafkaConnection: ServedConnection {
-    /// Requests that have not begun wait for a quota or for memory, or only for a client that does not take its answers.
+    /// Queued requests count only if they wait for a quota or memory, not for a client that does not read.
     var isBusy: Bool { begunCount > 0 || isThrottled || life == .open && frames.isWaiting }
 
     func shutDownGracefully() {
-        // Its client does not take the last answers, for which the connection would else be kept for ever.
+        // The client is not reading its last responses, which would keep the connection open forever.
         if life == .ended { context?.close(promise: nil) }
         guard life == .open else { return }
         life = .ending
-        // Nothing has been done for them, and their client sends them elsewhere.
+        // Requests that have not started had no effect, and the client retries them elsewhere.
         while exchanges.count > begunCount, let exchange = exchanges.popLast() { release(exchange) }
         advance()
     }

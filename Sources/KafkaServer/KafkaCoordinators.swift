@@ -7,7 +7,7 @@ import Metadata
 import NIOCore
 import NodeCore
 
-/// `FindCoordinator`: names the broker that a group's members, or a producer with transactions, talk to.
+/// Handles `FindCoordinator` for groups and transactional ids.
 struct KafkaCoordinators: Sendable {
     private typealias Response = Kafka.FindCoordinator.Response
 
@@ -30,7 +30,7 @@ struct KafkaCoordinators: Sendable {
         default:
             let failure = Failure(
                 .invalidRequest,
-                "clients need no coordinators but those of groups and transactions")
+                "only group and transaction coordinators can be looked up")
             answer(keys.map { Response.Coordinator(key: $0, failure) }, call)
         }
     }
@@ -79,7 +79,7 @@ struct KafkaCoordinators: Sendable {
     ) {
         var response = Response(coordinators: coordinators)
         if let first = coordinators.first {
-            // Where earlier versions have the only one.
+            // Versions before 4 have the single result in top-level fields.
             response.error = first.error
             response.errorMessage = first.errorMessage
             response.nodeID = first.nodeID
@@ -90,16 +90,15 @@ struct KafkaCoordinators: Sendable {
     }
 }
 
-/// How the coordinators of many groups are found: one search is enough for all groups of the same partition.
+/// Plans the coordinator lookups for many keys: one lookup serves all keys of the same partition.
 struct CoordinatorSearches: Sendable {
-    /// Those that are searched for.
+    /// The keys to look up.
     private(set) var groups: [String] = []
-    /// Which of them stands for a partition.
+    /// The index in `groups` of each partition's key.
     private var indices: [Int32: Int] = [:]
     private let partitionCount: Int
 
-    /// - Parameter partitionCount: 0 if the topic that groups are remembered in has yet to be made, for which one search
-    ///   is enough, too.
+    /// - Parameter partitionCount: 0 if the coordinators' topic does not exist yet; one lookup then creates it.
     init(for keys: [String], partitionCount: Int) {
         self.partitionCount = partitionCount
         for key in keys {
@@ -114,18 +113,18 @@ struct CoordinatorSearches: Sendable {
         partitionCount > 0 ? coordinatingPartition(of: key, count: partitionCount) : 0
     }
 
-    /// - Parameter found: what the searches for `groups` have found.
+    /// - Parameter found: the results of the lookups for `groups`.
     func result<Found>(
         for key: String, in found: [Result<Found, Failure>]
     ) -> Result<Found, Failure> {
         guard let index = indices[partition(of: key)], index < found.count else {
-            return .failure(Failure(.coordinatorNotAvailable, "the search was given up"))
+            return .failure(Failure(.coordinatorNotAvailable, "the lookup was cancelled"))
         }
         if partitionCount == 0, key != groups[index], case .success = found[index] {
             return .failure(
                 Failure(
                     .coordinatorNotAvailable,
-                    "the topic of the coordinators has just been made; try again"
+                    "the coordinators' internal topic has just been created; retry"
                 ))
         }
         return found[index]

@@ -6,9 +6,7 @@ import Port
 package import RPC
 package import Telemetry
 
-/// Serves clients that speak Kafka's own protocol, unchanged.
-///
-/// `KafkaAPITable` lists the supported APIs and their handlers.
+/// The protocol handler for unmodified Kafka clients; `KafkaAPITable` lists the supported APIs.
 package struct KafkaDoor: Door {
     let routes: KafkaRoutes
     /// `socket.request.max.bytes`.
@@ -31,7 +29,7 @@ package struct KafkaDoor: Door {
         meters = CallMeters(protocol: "kafka", methods: routes.methodNames)
     }
 
-    /// Clients begin with the length of a small request, whose highest byte no other protocol begins with.
+    /// Matches the high byte of a small request's size prefix, with which no other protocol starts.
     func recognizes(_ start: ByteBufferView) -> Recognition {
         guard let first = start.first else { return .undecided }
         return first <= 0x06 ? .yes : .no
@@ -42,7 +40,7 @@ package struct KafkaDoor: Door {
             self, caller: connection.caller, memory: connection.memory,
             readSize: connection.readSize, on: connection.channel.eventLoop)
         try connection.channel.pipeline.syncOperations.addHandlers(served.unsent, served)
-        // Nodes do not speak this protocol.
+        // Connections on probation are admitted only for nodes, which do not use this protocol.
         if connection.isOnProbation { served.shutDownGracefully() }
         return .served(served)
     }

@@ -3,7 +3,7 @@ import Essentials
 import HashTreeCollections
 import Metadata
 
-/// Who leads now, for clients that went to an old leader, so that they need not ask for it (KIP-951).
+/// Collects current leaders for error responses, which saves clients a metadata request (KIP-951).
 struct KafkaLeaderHints {
     struct Leader {
         var id: Int32 = -1
@@ -12,7 +12,7 @@ struct KafkaLeaderHints {
 
     let image: MetadataImage
     private let caller: Caller
-    /// The leaders that were named.
+    /// The leaders returned so far.
     private(set) var brokers: [BrokerRegistration] = []
 
     init(_ image: MetadataImage, for caller: Caller) {

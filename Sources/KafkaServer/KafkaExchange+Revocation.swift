@@ -5,8 +5,7 @@ import NodeCore
 
 /// Ends requests whose credential or permissions were revoked (X7).
 ///
-/// The protocol has no error that fits every response, so by default the connection is closed. The client then repeats
-/// the request, and is denied in the usual way.
+/// No error fits every response, so by default the connection is closed. The client's retry is then denied as usual.
 extension KafkaExchange {
     func checkRevocation() {
         onRevocationCheck?()
@@ -19,7 +18,7 @@ extension KafkaExchange {
 }
 
 extension KafkaCall {
-    /// Returns a call for a service that waits, which fails with the denial if a permission is revoked meanwhile.
+    /// Returns a call for a long-waiting service, which fails if a permission is revoked meanwhile.
     func forWaitingService<Answer>(
         completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {

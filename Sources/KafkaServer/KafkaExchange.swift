@@ -8,20 +8,19 @@ import RPC
 import Synchronization
 import Telemetry
 
-/// One request on a connection, until its answer has its turn.
+/// One request on a connection, until its response is sent.
 ///
-/// States: *waiting* for the requests before it; *open*, while it is served; *ended*, when it is known what the client
-/// gets. What a handler does to an exchange that has ended is ignored: an expected race, since the connection may be
-/// gone.
+/// States: *waiting* for earlier requests; *open* while it is handled; *ended* once the outcome is known. Calls on an
+/// ended exchange are ignored: an expected race, since the connection may have closed.
 ///
-/// `@unchecked Sendable`: lives on its connection's event loop and is used only there.
+/// `@unchecked Sendable`: confined to its connection's event loop.
 final class KafkaExchange: @unchecked Sendable {
     enum Ending {
-        /// - Parameter owners: are kept until the bytes are with the socket.
+        /// - Parameter owners: memory reservations, held until the bytes are written to the socket.
         case answer([ByteBuffer], owners: [MemoryBudget.Share])
-        /// The client waits for no answer.
+        /// The client expects no response.
         case silence
-        /// The connection is closed after the answers before this one.
+        /// The connection is closed after the earlier responses.
         case hangUp(reason: String)
     }
 
@@ -32,35 +31,32 @@ final class KafkaExchange: @unchecked Sendable {
     }
 
     let header: KafkaRequestHeader
-    /// `nil` if there is nobody to serve it.
+    /// `nil` if the API is not supported.
     let route: KafkaRoute?
-    /// The size of the request.
     let byteCount: Int
-    /// What `charge` has taken, which the connection releases with the request.
+    /// The bytes taken by `charge`, which the connection releases with the request.
     private(set) var chargedBytes = 0
-    /// What follows the header; empty once the request is served.
+    /// The bytes after the header; empty once the request has started.
     private(set) var body: ByteBuffer
-    /// Called once, if the client is gone before there is an answer.
+    /// Called once if the client disconnects before there is a response.
     var onCancel: (() -> Void)?
     /// Called before each periodic check for revocations, so that a handler can respond with an error first.
     var onRevocationCheck: (() -> Void)?
-    /// Its handler is about to respond with a denial, so the connection need not be closed.
+    /// The handler is about to respond with a denial, so the connection need not be closed.
     var isDenialPending = false
-    /// What the request depends on, once it has begun.
+    /// The permissions that the request depends on, once it has started.
     private(set) var grants: Grants?
-    /// Called once with the `Response`, or with `nil` if the exchange ends without one.
-    ///
-    /// A lock, so that it does not matter on which thread a handler starts and responds.
+    /// Called once with the `Response`, or with `nil` if there is none; locked, because handlers run on any thread.
     let onOutcome = Mutex<(@Sendable ((any Sendable)?) -> Void)?>(nil)
 
-    /// How long the call has only waited for new records; that is no time that it took.
+    /// The time spent waiting for new records, which does not count as latency.
     var idleTime = Duration.zero
-    /// Its parts start in several turns of the event loop, so the next pipelined request waits for its response.
+    /// The request spans several event loop iterations, so the next pipelined request waits for its response.
     var blocksPipeline = false
 
     private let connection: KafkaConnection
     private var phase = Phase.waiting
-    /// When its quotas let it begin; `nil` until it is counted.
+    /// When the quota lets the request start; `nil` until it is charged.
     private var turn: NIODeadline?
     private var beginning = NIODeadline.distantFuture
 
@@ -87,7 +83,7 @@ final class KafkaExchange: @unchecked Sendable {
         return caller
     }
 
-    /// What the request counts against; `nil` for those with which a connection begins.
+    /// The quota that the request is charged to; `nil` for version negotiation and authentication.
     private var quota: QuotaKind? {
         switch header.apiKey {
         case Kafka.ApiVersions.key, Kafka.SaslHandshake.key, Kafka.SaslAuthenticate.key: nil
@@ -97,10 +93,9 @@ final class KafkaExchange: @unchecked Sendable {
         }
     }
 
-    /// How long such a request of this client has to wait now.
     private var throttle: Throttle? { quota.flatMap { connection.usage.throttle($0, of: caller) } }
 
-    /// Counts the request, once, and tells how long it has yet to wait for what was counted before it.
+    /// Charges the request to its quota, once, and returns how long it must still wait for earlier usage.
     func takeTurn() -> Duration? {
         guard let quota, !signIn.isOwed else { return nil }
         let (wait, now) = (throttle?.wait, eventLoop.now)
@@ -112,7 +107,7 @@ final class KafkaExchange: @unchecked Sendable {
         return Duration(turn - now)
     }
 
-    /// Counts the records of an answer, and returns the milliseconds that the client is told to wait.
+    /// Charges the fetched bytes to the quota, and returns the throttle time for the response.
     func throttleMilliseconds(afterFetching bytes: Int = 0) -> Int32 {
         let throttle =
             bytes > 0 ? connection.usage.count(fetchedBytes: bytes, of: caller) : throttle
@@ -130,10 +125,9 @@ final class KafkaExchange: @unchecked Sendable {
         return true
     }
 
-    /// The partitions that its connection reads.
     var fetchSession: KafkaFetchSession { connection.fetchSession }
 
-    /// Whether it may begin before others of its kind are answered: see `KafkaRoute.Options`.
+    /// See `KafkaRoute.Options.isPipelined`.
     var isPipelined: Bool {
         route.map { $0.options.isPipelined && $0.versions.contains(header.version) } ?? false
     }
@@ -142,7 +136,6 @@ final class KafkaExchange: @unchecked Sendable {
         if case .waiting = phase { false } else { true }
     }
 
-    /// What the client gets, once that is known.
     var ending: Ending? {
         if case .ended(let ending) = phase { ending } else { nil }
     }
@@ -154,7 +147,7 @@ final class KafkaExchange: @unchecked Sendable {
         guard let route, route.versions.contains(header.version) else {
             return end(KafkaVersions.refusal(of: header, route: route))
         }
-        // The requests without a quota are those by which a client replaces an expired credential.
+        // Requests without a quota need no grants, so that a client can replace an expired credential.
         if quota != nil { grants = signIn.makeGrants(for: caller) }
         if grants != nil || header.apiKey == Kafka.SaslAuthenticate.key {
             connection.scheduleRevocationCheck()
@@ -171,6 +164,7 @@ final class KafkaExchange: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         guard case .open = phase else { return }
         phase = .ended(ending)
+        // X7: no response after a revocation. The grants are checked again just before it is queued.
         if case .answer = ending, let failure = grants?.revocation(isResponding: true) {
             phase = .ended(.hangUp(reason: failure.message))
         }
@@ -185,7 +179,7 @@ final class KafkaExchange: @unchecked Sendable {
         let time = (eventLoop.now - beginning).nanoseconds - idleTime.nanoseconds
         connection.meter.ended(route?.number ?? 0, nanoseconds: time)
         if case .hangUp? = ending { connection.meter.failed(route?.number ?? 0, "hang_up") }
-        // Members of a group wait for each other.
+        // These requests wait for other group members, so they are not logged as slow.
         let waitsForOthers = [Kafka.JoinGroup.key, Kafka.SyncGroup.key].contains(header.apiKey)
         if let route, !waitsForOthers, connection.log.isSlow(nanoseconds: time) {
             connection.log.wasSlow(
@@ -193,7 +187,7 @@ final class KafkaExchange: @unchecked Sendable {
         }
     }
 
-    /// The connection is gone.
+    /// Ends the exchange because the connection has closed.
     func cancel() {
         let onCancel = onCancel
         phase = .ended(.silence)
@@ -204,7 +198,7 @@ final class KafkaExchange: @unchecked Sendable {
     }
 }
 
-/// A request to `API`, for the handler that answers it.
+/// A handler's view of one request to `API`.
 struct KafkaCall<API: KafkaAPI>: Sendable {
     /// Only for handlers that run on the connection's event loop: see `KafkaRoute.Options`.
     let exchange: KafkaExchange
@@ -225,7 +219,7 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
 
     /// Encodes the response on the calling thread, which may be any, and sends it.
     ///
-    /// - Parameter owners: are kept until the bytes are with the socket, or will never be.
+    /// - Parameter owners: memory reservations, held until the bytes are written to the socket or discarded.
     func respond(_ response: API.Response, holding owners: [MemoryBudget.Share] = []) {
         exchange.onOutcome.withLock { $0.take() }?(response)
         let frame = API.frame(
@@ -233,7 +227,7 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
             restoring: placeholders)
         let size = frame.reduce(0) { $0 + $1.readableBytes }
         guard size <= Int(Int32.max) else {
-            return hangUp(because: "the answer is too long")
+            return hangUp(because: "the response is too large")
         }
         guard owners.isEmpty, size > MemoryBudget.maxUnreservedBytes else {
             return end(.answer(frame, owners: owners))
@@ -244,10 +238,9 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
         end(.answer(frame, owners: [share]))
     }
 
-    /// Ends the call of a client that waits for no answer.
     func endWithoutResponse() { end(.silence) }
 
-    /// Closes the connection, after the answers to what was asked before.
+    /// Closes the connection after the responses to earlier requests.
     func hangUp(because reason: String) { end(.hangUp(reason: reason)) }
 
     private func end(_ ending: KafkaExchange.Ending) {
@@ -255,7 +248,7 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
         exchange.eventLoop.execute { exchange.end(ending) }
     }
 
-    /// Has `body` called on `eventLoop` if the client is gone before there is a response.
+    /// Calls `body` on `eventLoop` if the client disconnects before there is a response.
     func whenCancelled(_ body: @escaping @Sendable () -> Void) {
         guard !isOnConnectionLoop else {
             exchange.onCancel = body
@@ -268,7 +261,7 @@ struct KafkaCall<API: KafkaAPI>: Sendable {
         }
     }
 
-    /// This call for a service: if the client is gone, that is cancelled.
+    /// Returns a service call that is cancelled if the client disconnects.
     func forService<Answer>(
         completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {

@@ -8,31 +8,30 @@ import NodeCore
 import Port
 import Replicas
 
-/// One `Fetch`: reads from the partitions that this broker leads, or follows, and waits until there is enough in them.
+/// Serves one `Fetch` request from this broker's replicas, waiting until enough data is available.
 ///
-/// First it reads the partitions with news, which is all that its client's `KafkaFetchSession` does not know to be as
-/// they were. If that is not enough, it waits until others have news, and reads those. It ends when it has enough, when
-/// something fails, or when the time is up.
+/// Each round reads only the partitions that the `KafkaFetchSession` has marked as due. The fetch completes when it has
+/// `minBytes`, a partition fails, or the wait time expires.
 ///
-/// `@unchecked Sendable`: lives on its connection's event loop and is used only there.
+/// `@unchecked Sendable`: confined to its connection's event loop.
 final class KafkaFetch: @unchecked Sendable {
     private enum Phase {
         case reading
         case waiting
-        /// What is being read is the answer.
+        /// The response is sent after the current round.
         case readingLast
         case ended
     }
 
-    /// What a read may bring however little it is to bring: the first batch is always whole.
+    /// The assumed minimum size of a read, since the first batch is returned whole whatever the limit.
     private static let likelyBatchBytes = 1 << 20
-    /// So often a fetch that waits looks whether its replicas may still hear of news.
+    /// How often a waiting fetch checks whether its replicas may be stale.
     private static let checkInterval = TimeAmount.milliseconds(500)
-    /// The most partitions that are read in one turn of the event loop (X4).
+    /// X4: the maximum number of partitions read in one event loop iteration.
     private static let partsPerTurn = 1_024
 
     private let call: KafkaCall<Kafka.Fetch>
-    /// Without grants, because `failRevokedParts` reports revocations per partition.
+    /// Has no grants, because `failRevokedParts` reports revocations per partition.
     private let caller: Caller
     private let partitions: PartitionService
     private let session: KafkaFetchSession
@@ -44,26 +43,25 @@ final class KafkaFetch: @unchecked Sendable {
     private let deadline: NIODeadline
     private var nextCheck: NIODeadline
     private var phase = Phase.reading
-    /// Since when there was nothing to do, while it waits.
     private var idleSince = NIODeadline.distantPast
 
-    /// What this round reads, the first part that it has not come to, and how many are being read.
+    /// The partitions of this round, the index of the next one, and the number of reads in flight.
     private var round: [KafkaFetchPart] = []
     private var next = 0
     private var openCount = 0
-    /// What has been read, and the most that reads under way may add.
+    /// The bytes read so far, and the most that the reads in flight may add.
     private var readBytes = 0
     private var expectedBytes = 0
-    /// What was found before the fetch waited for more.
+    /// The bytes that were read and then released while the fetch waits for more.
     private var seenBytes = 0
     private var seen: [KafkaFetchPart] = []
-    /// Those with a result, in the order in which they were read.
+    /// The partitions with a result, in read order.
     private var answered: [KafkaFetchPart] = []
-    /// Those for which there was no room.
+    /// The partitions skipped for lack of memory or of space in the response.
     private var passedOver: [KafkaFetchPart] = []
-    /// Something has to be told at once.
+    /// An error or a preferred replica must be reported without waiting.
     private var isUrgent = false
-    /// `readOn` is on the stack, since what is in memory is read at once, or it continues in a later turn.
+    /// `continueRound` is running or scheduled; guards against reentry, since cached reads complete synchronously.
     private var isStarting = false
 
     /// Starts a `KafkaFetch` for each request.
@@ -164,7 +162,7 @@ final class KafkaFetch: @unchecked Sendable {
         readOn()
     }
 
-    /// Reads the parts in their order, as many at a time as fit into the answer.
+    /// Reads the round's partitions in order, as many at a time as fit into the response.
     private func readOn() {
         guard !isStarting else { return }
         isStarting = true
@@ -198,7 +196,7 @@ final class KafkaFetch: @unchecked Sendable {
             partition: try name(of: part), offset: part.position.offset,
             currentLeaderEpoch: part.position.currentLeaderEpoch,
             lastReadEpoch: part.position.lastReadEpoch, isolation: isolation, rack: rack,
-            // It has come here by choice (KIP-392), and not because this broker led once.
+            // A client with a rack chose this replica (KIP-392); it did not just come to a former leader.
             fromReplica: !rack.isEmpty)
     }
 
@@ -213,7 +211,7 @@ final class KafkaFetch: @unchecked Sendable {
     }
 
     private func read(_ part: KafkaFetchPart, limit: Int, expected: Int) {
-        // Fetches that wait for memory while they hold some would wait for each other.
+        // X1: only a fetch that holds no memory may wait for some, or fetches would deadlock.
         let waitsForMemory = readBytes == 0 && openCount == 0
         expectedBytes += expected
         perform(part) { () throws(Failure) -> FetchRecordsRequest in
@@ -231,7 +229,7 @@ final class KafkaFetch: @unchecked Sendable {
                 if waitsForMemory || part.position.offset >= end {
                     watch(part, after: outcome)
                 } else {
-                    // There is more, for which there was no memory.
+                    // More records exist, but there was no memory for them.
                     passedOver.append(part)
                 }
             }
@@ -258,7 +256,7 @@ final class KafkaFetch: @unchecked Sendable {
         }
     }
 
-    /// Nothing more fits into the answer, but it tells where the partition ends.
+    /// Looks up the end offset of a partition whose records do not fit into the response.
     private func findEnd(_ part: KafkaFetchPart) {
         perform(part) { () throws(Failure) -> OffsetRequest in
             OffsetRequest(
@@ -266,7 +264,7 @@ final class KafkaFetch: @unchecked Sendable {
                 currentLeaderEpoch: part.position.currentLeaderEpoch, isolation: isolation)
         } then: { [self] result in
             let isFound = (try? result.get()) != nil
-            // Only a leader says where the partition ends.
+            // Only the leader can report the end offset, so a follower's error is dropped.
             if isFound || rack.isEmpty {
                 take(
                     result.map { outcome in
@@ -304,7 +302,7 @@ final class KafkaFetch: @unchecked Sendable {
         seenBytes -= part.seenBytes
         part.seenBytes = 0
         if part.result == nil { answered.append(part) }
-        // A fetch response has only codes, and a message for each partition would take more memory than all else.
+        // A fetch response has only error codes, and a message per partition would dominate its memory use.
         part.result = result.mapError { Failure(status: $0.status, code: $0.code, "") }
         readBytes += part.readBytes
         switch result {
@@ -313,7 +311,7 @@ final class KafkaFetch: @unchecked Sendable {
         }
     }
 
-    /// Has the partition read again when there is more than `outcome`.
+    /// Marks the partition as due once it has changed from `outcome`.
     private func watch(_ part: KafkaFetchPart, after outcome: FetchOutcome) {
         guard let name = try? name(of: part),
             let replica = partitions.replicas.replica(
@@ -329,7 +327,7 @@ final class KafkaFetch: @unchecked Sendable {
         switch phase {
         case .reading:
             if readBytes == 0, !isUrgent, !passedOver.isEmpty {
-                // There was no memory while others were read, and now one of these may wait for some.
+                // These were skipped for lack of memory. Now that no read is in flight, one of them may wait for it.
                 for part in passedOver { session.makeDue(part) }
                 passedOver = []
                 return call.eventLoop.executeYielding { self.readRound() }
@@ -346,7 +344,7 @@ final class KafkaFetch: @unchecked Sendable {
     // MARK: Waiting
 
     private func wait() {
-        // Nobody holds memory while it waits: what was found is read again in the end.
+        // X1: a waiting fetch holds no memory. It drops the records, and reads them again for the response.
         for part in answered where part.readBytes > 0 {
             guard case .success(let outcome)? = part.result else { continue }
             part.seenBytes = part.readBytes
@@ -369,7 +367,7 @@ final class KafkaFetch: @unchecked Sendable {
         phase = .reading
         call.exchange.idleTime += .nanoseconds((call.eventLoop.now - idleSince).nanoseconds)
         session.onWake = nil
-        // The fetch goes on in a later turn of the loop, since other partitions may have news in this one.
+        // Resume in a later task, since more partitions may become due in this one.
         call.eventLoop.execute { self.goOn() }
     }
 
@@ -393,7 +391,7 @@ final class KafkaFetch: @unchecked Sendable {
         }
     }
 
-    /// Reads what was found and given back, and answers.
+    /// Rereads the records that were dropped while waiting, and responds.
     private func readLast() {
         guard seenBytes > 0 else { return respond() }
         phase = .readingLast
@@ -405,7 +403,7 @@ final class KafkaFetch: @unchecked Sendable {
         readRound()
     }
 
-    // MARK: The answer
+    // MARK: The response
 
     private func respond() {
         phase = .ended
@@ -432,7 +430,7 @@ final class KafkaFetch: @unchecked Sendable {
             }
             var isNews = isComplete || answer.error != nil || answer.preferredReadReplica >= 0
             if case .success(let outcome)? = part.result {
-                // The first batch always goes out, however large it is; the others only where there is room.
+                // The first batch is always sent, whatever its size; the others only if they fit.
                 if sentBytes > 0, sentBytes + part.readBytes > maxBytes {
                     answer.records = ByteBuffer()
                 } else if part.readBytes > 0 {
@@ -467,7 +465,7 @@ final class KafkaFetch: @unchecked Sendable {
                     port: Int32(clamping: broker.port), rack: broker.rack)
             })
         session.endRequest()
-        // Last, since the next request of the connection may begin at once.
+        // Last, since the connection's next request may start synchronously.
         call.respond(response, holding: owners)
     }
 }

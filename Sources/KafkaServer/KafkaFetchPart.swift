@@ -6,18 +6,15 @@ import NodeCore
 import Replicas
 import Storage
 
-/// One partition that a connection reads, and what its client knows of it.
-///
-/// Lives on the connection's event loop, in its `KafkaFetchSession`.
+/// The state of one partition in a `KafkaFetchSession`, confined to the connection's event loop.
 final class KafkaFetchPart {
-    /// How the client names it: by the topic's id from version 13 on, and before that by its name.
+    /// Identifies the topic by id from version 13 on, and by name before that.
     struct Key: Hashable {
         var topicID: TopicID
         var topic: String
         var partition: Int32
     }
 
-    /// Where the client reads.
     struct Position: Equatable {
         var offset: Offset
         var currentLeaderEpoch: LeaderEpoch?
@@ -30,7 +27,6 @@ final class KafkaFetchPart {
         }
     }
 
-    /// Where the partition began and ended.
     struct Ends: Equatable {
         var highWatermark: Offset
         var lastStableOffset: Offset
@@ -46,23 +42,22 @@ final class KafkaFetchPart {
     let key: Key
     var position: Position
     var maxBytes: Int
-    /// Those with a lower number have their turn earlier.
+    /// Partitions with a lower number are read first.
     var turn = 0
-    /// By the last answer; `nil` if there was none, or it was an error.
+    /// The offsets in the last response; `nil` if there was none, or it was an error.
     var told: Ends?
 
-    /// Tells when there is news; `nil` while the partition has to be read by the next fetch.
+    /// Fires when the partition changes; `nil` while the next fetch has to read it.
     var watch: PartitionWatch?
-    /// It is among the session's `due`.
+    /// Whether it is in the session's `due` list.
     var isDue = false
-    /// The client reads it no more.
+    /// Whether the client has removed it from the session.
     var isForgotten = false
 
-    // While a fetch is answered:
+    // The state of the current fetch:
 
-    /// What was read.
     var result: Result<FetchOutcome, Failure>?
-    /// So much was found, and given back while the fetch waits for more.
+    /// The bytes that were read and then released while the fetch waits for more.
     var seenBytes = 0
     /// Cancels the read in progress; with an error, that becomes the read's result.
     var cancelRead: ((Failure?) -> Void)?
@@ -73,14 +68,13 @@ final class KafkaFetchPart {
         self.maxBytes = maxBytes
     }
 
-    /// The bytes of the records that were read.
     var readBytes: Int {
         if case .success(let outcome)? = result { outcome.batches.readableBytes } else { 0 }
     }
 }
 
 extension Failure {
-    /// The code in the answer to a fetch, where Java's consumer throws at its application what it does not expect.
+    /// The error code for a fetch response; the Java consumer throws unexpected codes to the application.
     fileprivate var fetchCode: ErrorCode {
         switch kafkaCode {
         case .leaderNotAvailable, .requestTimedOut, .brokerNotAvailable, .networkException,
@@ -109,7 +103,7 @@ extension Kafka.Fetch.Response.Topic.Partition {
         case .failure(let failure)?:
             error = failure.fetchCode
         case nil:
-            // Nothing has happened there since the client was told.
+            // The partition is unchanged since the last response.
             if let told = part.told { take(told) }
         }
     }

@@ -5,48 +5,43 @@ import NIOCore
 import Port
 import Replicas
 
-/// The partitions that one connection reads.
+/// The partitions that one connection fetches, with full requests or an incremental fetch session (KIP-227).
 ///
-/// A client names all of them in each request, or begins a session (KIP-227), after which it names those that have
-/// changed and hears only of those with news. In both cases a partition in which nothing happens costs nothing: its
-/// replica tells when that is over.
+/// In both cases an idle partition costs nothing: a `PartitionWatch` reports when it changes. A session ends with its
+/// connection; clients start a new one after FETCH_SESSION_ID_NOT_FOUND.
 ///
-/// A session ends with its connection. Clients do not go on with one on another connection, and begin a new one if
-/// they are told that theirs is unknown.
-///
-/// `@unchecked Sendable`: lives on the connection's event loop and is used only there.
+/// `@unchecked Sendable`: confined to the connection's event loop.
 final class KafkaFetchSession: @unchecked Sendable {
-    /// What a request is to be answered with.
+    /// The partitions that a response covers.
     enum Scope {
-        /// All these partitions.
         case all([KafkaFetchPart])
-        /// Those of the session where something has changed.
+        /// The session's partitions that have changed.
         case changes
     }
 
-    /// What a partition and its watch take, and a slot of `parts`.
+    /// The memory of a partition with its watch, and of a slot of `parts`.
     private static let partBytes = 400
     private static let slotBytes = 64
 
     private let eventLoop: any EventLoop
     private let memory: MemoryAccount
-    /// 0 if the client has none, or is to have none.
+    /// 0 if the client has no incremental session.
     private(set) var id: Int32 = 0
-    /// What the next request of the session has to say.
+    /// The expected session epoch of the next request.
     private var nextEpoch: Int32 = 1
     private var usesTopicIDs = false
     private var isolation = ReadIsolation.uncommitted
     private var parts: [KafkaFetchPart.Key: KafkaFetchPart] = [:]
     /// The partitions that the next fetch reads.
     private var due: [KafkaFetchPart] = []
-    /// Those whose replica here follows: it may lose touch with its leader, and not hear of what comes.
+    /// The partitions watched at a follower, which may lose contact with its leader and miss updates.
     private var watchedAtFollowers: [KafkaFetchPart] = []
     private var lastTurn = 0
-    /// The bytes that are taken of the pool `fetchSessions`; `nil` if it is full, and nothing is kept from one request to the next.
+    /// The bytes reserved in the `fetchSessions` pool; `nil` if it is full, so no state outlives the request.
     private var heldBytes: Int? = 0
     private var alarm: NIODeadline?
 
-    /// Called when a partition has news, or the time has come that was asked for.
+    /// Called when a partition becomes due, or at the time set by `wake(at:)`.
     var onWake: (() -> Void)?
     /// The `PartitionService.accessVersion` by which all partitions were last authorized.
     var accessVersion = 0
@@ -56,9 +51,9 @@ final class KafkaFetchSession: @unchecked Sendable {
         self.memory = memory
     }
 
-    /// Takes in what a request says of the partitions.
+    /// Applies a request's partitions to the session.
     ///
-    /// - Throws: if it belongs to a session that is not this one, or not as it is now.
+    /// - Throws: if the session id, the epoch or the use of topic ids does not match.
     func begin(_ request: Kafka.Fetch.Request, version: Int16) throws(Failure) -> Scope {
         let isolation = ReadIsolation(kafka: request.isolationLevel)
         if isolation != self.isolation { doubtAll() }
@@ -75,16 +70,16 @@ final class KafkaFetchSession: @unchecked Sendable {
         guard id != 0, request.sessionID == id else {
             throw Failure(
                 .fetchSessionIDNotFound,
-                "session \(request.sessionID) is not of this connection; begin a new one")
+                "fetch session \(request.sessionID) is unknown on this connection; start a new one")
         }
         guard request.sessionEpoch == nextEpoch else {
             throw Failure(
                 .invalidFetchSessionEpoch,
-                "the session is at request \(nextEpoch), not \(request.sessionEpoch)")
+                "expected fetch session epoch \(nextEpoch), not \(request.sessionEpoch)")
         }
         guard usesTopicIDs == (version >= 13) else {
             throw Failure(
-                .fetchSessionTopicIDError, "the session began with topics named in the other way")
+                .fetchSessionTopicIDError, "a fetch session cannot mix topic names and topic ids")
         }
         nextEpoch = nextEpoch == .max ? 1 : nextEpoch + 1
         for topic in request.topics {
@@ -104,7 +99,7 @@ final class KafkaFetchSession: @unchecked Sendable {
         }
         makeRoom()
         if parts.isEmpty || heldBytes == nil {
-            // The client begins anew, with all partitions.
+            // The client starts over with a full fetch.
             id = 0
         }
         return parts.isEmpty ? .all([]) : .changes
@@ -112,7 +107,6 @@ final class KafkaFetchSession: @unchecked Sendable {
 
     var all: [KafkaFetchPart] { Array(parts.values) }
 
-    /// The only partition, if there is one.
     var only: KafkaFetchPart? { parts.count == 1 ? parts.values.first : nil }
 
     private func replaceAll(by topics: [Kafka.Fetch.Request.Topic]) -> [KafkaFetchPart] {
@@ -123,7 +117,7 @@ final class KafkaFetchSession: @unchecked Sendable {
         for topic in topics {
             for partition in topic.partitions {
                 let key = key(topic.topicID, topic.name, partition.partition)
-                // What is said last of a partition counts.
+                // For a repeated partition, the last entry wins.
                 if let part = parts[key] {
                     add(key, partition, known: part)
                 } else {
@@ -164,15 +158,15 @@ final class KafkaFetchSession: @unchecked Sendable {
         PartitionWatch.cancel(forgotten.compactMap(\.watch))
     }
 
-    // MARK: News
+    // MARK: Due partitions
 
-    /// Gives the partition its turn after all others: it has just had one.
+    /// Moves the partition to the end of the read order, for fairness.
     func putLast(_ part: KafkaFetchPart) {
         lastTurn += 1
         part.turn = lastTurn
     }
 
-    /// The next fetch reads it, or this one if it still waits.
+    /// Marks the partition to be read by the waiting fetch, or else by the next one.
     func makeDue(_ part: KafkaFetchPart) {
         guard !part.isDue, !part.isForgotten else { return }
         part.isDue = true
@@ -183,7 +177,7 @@ final class KafkaFetchSession: @unchecked Sendable {
     var hasDue: Bool { !due.isEmpty }
     var isEmpty: Bool { parts.isEmpty }
 
-    /// Takes out the partitions that have to be read, in their turn.
+    /// Removes and returns the due partitions, in read order.
     func takeDue() -> [KafkaFetchPart] {
         let taken = due.filter { !$0.isForgotten }.sorted { $0.turn < $1.turn }
         for part in due { part.isDue = false }
@@ -191,7 +185,7 @@ final class KafkaFetchSession: @unchecked Sendable {
         return taken
     }
 
-    /// Has the partition read again only when there is more than `outcome`.
+    /// Marks the partition as due once it has changed from `outcome`.
     func watch(
         _ part: KafkaFetchPart, at replica: Replica, isLeader: Bool, after outcome: FetchOutcome
     ) {
@@ -206,17 +200,15 @@ final class KafkaFetchSession: @unchecked Sendable {
         }
     }
 
-    /// Has all partitions read again, though nothing was heard of them.
     func doubtAll() { doubt(all) }
 
-    /// The same for those that are read at a follower.
     func doubtFollowers() {
         guard !watchedAtFollowers.isEmpty else { return }
         defer { watchedAtFollowers = [] }
         doubt(watchedAtFollowers)
     }
 
-    /// The same for these partitions.
+    /// Cancels the watches of these partitions and marks them as due, although no change was reported.
     func doubt(_ parts: [KafkaFetchPart]) {
         PartitionWatch.cancel(parts.compactMap(\.watch))
         for part in parts where part.watch != nil {
@@ -225,9 +217,7 @@ final class KafkaFetchSession: @unchecked Sendable {
         }
     }
 
-    /// Has `onWake` called at `time`, or earlier.
-    ///
-    /// No timer is cancelled, for which an event loop would have to search all of them.
+    /// Calls `onWake` at `time` or earlier; timers are never cancelled, because that searches all of the loop's tasks.
     func wake(at time: NIODeadline) {
         if let alarm, alarm <= time { return }
         alarm = time
@@ -238,9 +228,9 @@ final class KafkaFetchSession: @unchecked Sendable {
         }
     }
 
-    // MARK: Room
+    // MARK: Memory
 
-    /// A client for which there is no memory is served all the same, and has to name all its partitions each time.
+    /// X1: charges the session to its pool; if that is full, the client is still served, but only with full fetches.
     private func makeRoom() {
         let held = heldBytes ?? 0
         let bytes = parts.count * Self.partBytes + parts.capacity * Self.slotBytes
@@ -249,7 +239,6 @@ final class KafkaFetchSession: @unchecked Sendable {
         heldBytes = fits ? bytes : nil
     }
 
-    /// A request has its answer.
     func endRequest() {
         if heldBytes == nil { clear() }
     }
@@ -264,7 +253,6 @@ final class KafkaFetchSession: @unchecked Sendable {
         heldBytes = 0
     }
 
-    /// The connection is gone.
     func close() {
         onWake = nil
         clear()

@@ -1,17 +1,17 @@
 import Essentials
 import NIOCore
 
-/// Cuts what a connection receives into requests.
+/// Splits a connection's bytes into size-prefixed requests.
 ///
-/// Each gets a buffer of its own: parts of it may be kept for long after what was received with it.
+/// Each request gets its own buffer, because slices of it may be retained for long.
 struct KafkaFrames {
-    /// The largest request, by the key of its API.
+    /// Returns the maximum request size for an API key.
     private let limit: (Int16) -> Int
     private var frame = ByteBuffer()
-    /// The size of the request that is arriving; `nil` until its first bytes are there.
+    /// The size of the request being received; `nil` until it is admitted.
     private var size: Int?
 
-    /// The length, and the key of the API.
+    /// The size prefix and the API key.
     private static let startBytes = 6
     /// The shortest header: key, version, correlation id, and no client id.
     private static let leastBytes = 10
@@ -20,17 +20,16 @@ struct KafkaFrames {
         self.limit = limit
     }
 
-    /// The bytes that are missing of a request that was admitted.
+    /// The bytes of an admitted request that have not arrived yet.
     var missingBytes: Int { size.map { $0 - frame.readableBytes } ?? 0 }
 
-    /// Whether a request has announced its length, and waits to be admitted.
+    /// Whether a request's size is known, and it waits to be admitted.
     var isWaiting: Bool { size == nil && frame.readableBytes == Self.startBytes }
 
-    /// Takes bytes from `received` until a request is complete, and gives it without its length.
+    /// Consumes `received` until a request is complete, and returns it without its size prefix.
     ///
-    /// - Parameter admit: is asked with the length of each request before memory is taken for it. After `false`, the next
-    ///   call asks again.
-    /// - Throws: if what comes is no request, or too large; nothing can be read after that.
+    /// - Parameter admit: called with each request's size before its buffer is allocated, and again after `false`.
+    /// - Throws: if the size is too small or too large; nothing can be read after that.
     mutating func next(from received: inout ByteBuffer, admit: (Int) -> Bool) throws(Failure)
         -> ByteBuffer?
     {
@@ -53,7 +52,7 @@ struct KafkaFrames {
         let length = Int(frame.getInteger(at: 0, as: Int32.self) ?? 0)
         let key = frame.getInteger(at: 4, as: Int16.self) ?? -1
         guard length >= Self.leastBytes else {
-            throw Failure(.invalidRequest, "a request says that it has \(length) bytes")
+            throw Failure(.invalidRequest, "invalid request size of \(length) bytes")
         }
         let limit = limit(key)
         guard length <= limit else {

@@ -7,15 +7,15 @@ import KafkaWire
 import Metadata
 import NodeCore
 
-/// `Metadata`: tells where topics and brokers are, and makes topics that are asked for if it may.
+/// Handles `Metadata`, including automatic topic creation.
 struct KafkaMetadata: Sendable {
     private typealias Response = Kafka.Metadata.Response
 
     let service: MetadataService
-    /// Makes topics when somebody asks for them first; `nil` if nobody does.
+    /// `nil` if automatic topic creation is disabled.
     let topics: KafkaTopics?
 
-    /// How long who asks for all topics waits for a broker that is just starting.
+    /// How long a request for all topics waits for a starting broker to be unfenced.
     private static let patience = Duration.seconds(3)
     private static let pause = Duration.milliseconds(20)
 
@@ -38,8 +38,8 @@ struct KafkaMetadata: Sendable {
                 visibility.filter(names) { .topic($0) },
                 for: caller)
         }
-        // Until it has its place a broker may know only what was there before it stopped, and consumers of a pattern
-        // would give up all newer topics.
+        // A fenced broker may only have metadata from before its restart, and consumers with a pattern subscription
+        // would drop all newer topics.
         if wanted == nil { await untilInPlace() }
         let image = service.metadata.current
         var response = Response(
@@ -88,7 +88,7 @@ struct KafkaMetadata: Sendable {
         }
         var topic = Response.Topic(name: wanted.name, topicID: wanted.topicID)
         if service.standing().isFenced {
-            // A fenced broker may not have heard of the topic yet, so the client is told to try again.
+            // A fenced broker's metadata may be stale, so the client gets a retriable error.
             topic.error = .leaderNotAvailable
         } else if let name = wanted.name {
             topic.error =

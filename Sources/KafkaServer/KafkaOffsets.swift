@@ -5,7 +5,7 @@ import NIOCore
 import NodeCore
 import Replicas
 
-/// `ListOffsets` and `OffsetForLeaderEpoch`: finds offsets in partitions that this broker leads.
+/// Handles `ListOffsets` and `OffsetForLeaderEpoch` for partitions that this broker leads.
 struct KafkaOffsets: Sendable {
     let partitions: PartitionService
 
@@ -13,7 +13,7 @@ struct KafkaOffsets: Sendable {
         _ request: Kafka.ListOffsets.Request, for call: KafkaCall<Kafka.ListOffsets>
     ) {
         typealias Response = Kafka.ListOffsets.Response
-        // Each may have old records read, and nobody needs more than one answer.
+        // X4: repeated partitions are rejected, because each lookup may read old records from disk.
         let repeated = request.repeatedPartitions
         let version = call.version
         let requests = request.topics.flatMap { topic in
@@ -102,7 +102,6 @@ struct KafkaOffsets: Sendable {
 }
 
 extension Kafka.ListOffsets.Request {
-    /// What is asked for more than once.
     fileprivate var repeatedPartitions: Set<PartitionName> {
         var known: Set<PartitionName> = []
         var repeated: Set<PartitionName> = []
@@ -117,7 +116,7 @@ extension Kafka.ListOffsets.Request {
 }
 
 extension LeaderEpoch {
-    /// - Parameter rawValue: below 0 when the client knows none.
+    /// - Parameter rawValue: negative if the client knows no epoch.
     init?(known rawValue: Int32) {
         guard rawValue >= 0 else { return nil }
         self.init(rawValue)
@@ -130,27 +129,27 @@ extension ReadIsolation {
     }
 }
 
-/// What `ListOffsets` asks for: a time, or with a number below 0 a place.
+/// The target of a `ListOffsets` lookup: a timestamp, or a negative sentinel value.
 private enum KafkaPlace: Equatable {
     case local(OffsetQuery)
-    /// The end of what has been moved to a remote store (KIP-1005). There is none, so that nothing ever has.
+    /// The latest tiered offset (KIP-1005), which never exists, since Millrace has no tiered storage.
     case remote
 
-    /// `nil` for a place that this version does not have.
+    /// Returns `nil` for a sentinel that this version does not define.
     init?(_ timestamp: Int64, version: Int16) {
         switch timestamp {
         case 0...: self = .local(.timestamp(timestamp))
         case -1: self = .local(.latest)
         case -2: self = .local(.earliest)
         case -3 where version >= 7: self = .local(.newest)
-        // The first record on this broker's own disks, on which all are.
+        // The earliest local offset; all records are local.
         case -4 where version >= 8: self = .local(.earliest)
         case -5 where version >= 9: self = .remote
         default: return nil
         }
     }
 
-    /// For a place in the remote store this finds out whether the partition is led here.
+    /// For `remote`, the query only checks that this broker leads the partition.
     var query: OffsetQuery {
         switch self {
         case .local(let query): query

@@ -26,7 +26,7 @@ struct KafkaProduce: Sendable {
             let failure = Failure(.invalidRequiredAcks, "acks can be 0, 1 or all")
             return answer(request, call) { _ in .failure(failure) }
         }
-        // The id is authorized for each partition. One that is too long is still too long when it is shortened.
+        // X4: the id is authorized for each partition, so bound its length. An overlong id stays invalid.
         let terms = WriteTerms(
             transactionalID: request.transactionalID?.shortened, addsPartition: call.version >= 12)
         let requests = request.topics.flatMap { topic in
@@ -37,7 +37,7 @@ struct KafkaProduce: Sendable {
                     timeout: .milliseconds(max(0, request.timeoutMilliseconds)), terms: terms)
             }
         }
-        // The batches are not kept here until there is an answer.
+        // Do not retain the batches while waiting for replication.
         let head = request.withoutRecords
         call.exchange.blocksPipeline = requests.count > Self.partitionsPerBatch
         partitions.performAll(
@@ -46,14 +46,14 @@ struct KafkaProduce: Sendable {
                 let outcomes = (try? result.get()) ?? []
                 guard acks == .none else { return answer(head, call) { outcomes[$0] } }
                 for case .failure(let error) in outcomes {
-                    // A client that waits for no answer learns by this that it has to look for the leader again.
+                    // With acks=0, closing the connection is the only way to make the client refresh its metadata.
                     return call.hangUp(because: "\(error)")
                 }
                 call.endWithoutResponse()
             })
     }
 
-    /// - Parameter outcome: what became of each partition, counted through all topics.
+    /// - Parameter outcome: returns a partition's result by its index across all topics.
     private func answer(
         _ request: Kafka.Produce.Request, _ call: KafkaCall<Kafka.Produce>,
         _ outcome: (Int) -> Result<ProduceOutcome, Failure>
@@ -105,10 +105,10 @@ extension Kafka.Produce.Response.Topic.Partition {
         case .failure(let failure):
             error = failure.kafkaCode
             errorMessage = failure.message
-            // The client fails these, and is told by them that nothing is wrong with the others of the batch.
+            // The client fails these records, and learns that the others in the batch are valid.
             recordErrors = failure.refusedRecords.map { RecordError(batchIndex: $0) }
             baseOffset = -1
-            // Without it Java's producer sends the same again until its time is up, rather than begin a new epoch.
+            // Without it the Java producer retries until its timeout, instead of bumping its epoch.
             if failure.code == .unknownProducerID { logStartOffset = 0 }
             let leader = hints.leader(of: name, after: failure.kafkaCode)
             currentLeader = Leader(leaderID: leader.id, leaderEpoch: leader.epoch)

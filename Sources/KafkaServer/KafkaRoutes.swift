@@ -12,7 +12,7 @@ package struct KafkaRoutes: Sendable {
     typealias AsyncHandler<API: KafkaAPI> =
         @Sendable (API.Request, KafkaContext) async -> API.Response
 
-    /// A costlier request starts in a later turn of the event loop, so that a client cannot occupy the loop with a series.
+    /// X4: a costlier request yields before it starts, so that a series of them cannot occupy the event loop.
     private static let maxBytesWithoutYielding = 128 * RequestCost.bytesPerElement
     /// A costlier request is handled on the `LargeRequestLoop`.
     private static let maxBytesOnConnectionLoop = 2_048 * RequestCost.bytesPerElement
@@ -52,7 +52,7 @@ package struct KafkaRoutes: Sendable {
 
     subscript(key: Int16) -> KafkaRoute? { routes[key] }
 
-    /// What `KafkaRoute.number` stands for in metrics; 0 is for what is not served.
+    /// The metric label for each `KafkaRoute.number`; 0 is for unsupported APIs.
     var methodNames: [String] {
         ["unknown"] + routes.values.sorted { $0.number < $1.number }.map(\.name)
     }
@@ -71,7 +71,7 @@ package struct KafkaRoutes: Sendable {
     ) {
         invariant(
             versions.clamped(to: api.versions) == versions,
-            "\(api) can't be read in all of \(versions)")
+            "\(api) cannot be decoded in all of \(versions)")
         routes[api.key] = KafkaRoute(
             name: "\(api)", number: routes[api.key]?.number ?? routes.count + 1, versions: versions,
             options: options
@@ -106,7 +106,7 @@ package struct KafkaRoutes: Sendable {
             ) {
                 guard !Task.isCancelled else { return }
                 let response = await body(request, context)
-                // Only now, since the body may make changes after the client has left; its response is incomplete then.
+                // Audit only now: the body may make changes after a disconnect, and its response is then incomplete.
                 record?(Task.isCancelled ? nil : response)
                 call.respond(response)
             }
@@ -115,18 +115,13 @@ package struct KafkaRoutes: Sendable {
     }
 }
 
-/// One API that is served.
 struct KafkaRoute: Sendable {
     struct Options: Sendable {
         /// The size limit of a request, unless `socket.request.max.bytes` is lower.
         var maxRequestBytes = Router.smallRequest
-        /// A request may start while earlier pipelined requests await their responses, and still takes effect after them.
-        ///
-        /// Other requests wait until all earlier ones have been responded to.
+        /// Whether a request may start while earlier pipelined ones await their responses; effects stay in order.
         var isPipelined = false
-        /// The handler uses `KafkaCall.exchange`, so it always runs on the connection's event loop.
-        ///
-        /// It must yield that loop itself while it works on a large request.
+        /// Whether the handler uses `KafkaCall.exchange`, and so must run on the connection's loop and yield it itself.
         var usesConnection = false
 
         /// For requests that may list many partitions.
@@ -141,11 +136,11 @@ struct KafkaRoute: Sendable {
     let number: Int
     let versions: ClosedRange<Int16>
     let options: Options
-    /// Reads the request, and has it answered.
+    /// Decodes the request and starts its handler.
     let begin: @Sendable (KafkaExchange) throws(KafkaWireError) -> Void
 }
 
-/// What an asynchronous handler may know of its call.
+/// The request details available to an asynchronous handler.
 struct KafkaContext: Sendable {
     let caller: Caller
     let version: Int16

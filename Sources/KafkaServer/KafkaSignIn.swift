@@ -6,10 +6,10 @@ import KafkaWire
 import NIOCore
 import NodeCore
 
-/// Who the client of one connection is, and its way there through SASL (KIP-43, KIP-152, KIP-255, KIP-368).
+/// The SASL authentication state of one connection (KIP-43, KIP-152, KIP-255, KIP-368).
 ///
-/// States: *settled*, as somebody or as nobody; *chosen*, after `SaslHandshake`; *challenged*, in the middle of SCRAM;
-/// *failed*, which is final.
+/// States: *idle*, authenticated or anonymous; *chosen*, after `SaslHandshake`; *challenged*, during SCRAM; *failed*,
+/// which is final.
 final class KafkaSignIn {
     private enum Phase {
         case settled
@@ -18,9 +18,9 @@ final class KafkaSignIn {
         case failed
     }
 
-    /// The largest request of a client that has yet to sign in.
+    /// The maximum request size before authentication.
     static let maxRequestBytes = 64 << 10
-    /// How long a client may take to sign in.
+    /// How long a client may take to authenticate.
     static let patience = TimeAmount.seconds(15)
 
     private(set) var caller: Caller
@@ -37,19 +37,18 @@ final class KafkaSignIn {
 
     var audit: AuditLog { authenticator.audit }
 
-    /// Whether the client has yet to sign in.
+    /// Whether the client must still authenticate.
     var isOwed: Bool { authenticator.mustSignIn(caller) }
 
     /// Whether the password or token that the client has authenticated with is still valid.
     var isCurrent: Bool { authenticator.isCurrent(caller) }
 
-    /// Returns the grants for a request that begins.
     func makeGrants(for caller: Caller) -> Grants? { Grants(of: caller, security) }
 
-    /// Why the connection ends in place of serving a request to that API; `nil` if it is served.
+    /// Returns why a request to this API closes the connection, or `nil` if it is served.
     func refusal(ofAPI key: Int16) -> String? {
-        if case .failed = phase { return "the client has failed to sign in" }
-        // Clients go to another broker then, where they would take a denial for final.
+        if case .failed = phase { return "the client has failed to authenticate" }
+        // After a disconnect clients try another broker, whereas they treat a denial as fatal.
         if !security.authorizer.isReady {
             return Authorizer.notReady.message
         }
@@ -58,9 +57,9 @@ final class KafkaSignIn {
         default:
             guard case .settled = phase, !isOwed else {
                 audit.credentialsMissing(caller, for: "kafka/\(key)")
-                return "the client has not signed in"
+                return "the client has not authenticated"
             }
-            return isCurrent ? nil : "the password or token holds no longer"
+            return isCurrent ? nil : "the password or token is no longer valid"
         }
     }
 
@@ -96,13 +95,13 @@ final class KafkaSignIn {
                 return
             }
             signIn.phase = .failed
-            // Clients take every error here for final, and a lost connection for a reason to try again.
+            // Clients treat every error here as fatal, but retry after a disconnect.
             if error.isRetriable { return call.hangUp(because: error.message) }
             call.respond(.init(error: error.kafkaCode, errorMessage: error.message))
         }
     }
 
-    /// After how many milliseconds the client has to sign in again; 0 for never.
+    /// The milliseconds until the client must reauthenticate; 0 for never.
     private var lifetime: Int64 {
         guard case .token(let end) = caller.proof else { return 0 }
         return max(1, end - SystemClock.unixMilliseconds)
@@ -110,7 +109,7 @@ final class KafkaSignIn {
 
     private func choose(_ mechanism: String, version: Int16) -> Kafka.SaslHandshake.Response {
         var offered = ScramMechanism.allCases.map(\.name)
-        // These send the secret itself.
+        // These mechanisms send the secret itself, so they require TLS.
         if authenticator.securityProtocol(of: caller).usesTLS {
             offered += authenticator.tokens == nil ? ["PLAIN"] : ["PLAIN", "OAUTHBEARER"]
         }
@@ -126,20 +125,20 @@ final class KafkaSignIn {
         return .init(error: error, mechanisms: offered)
     }
 
-    /// Takes the client's next message, and returns the server's.
+    /// Processes the client's next SASL message, and returns the server's.
     private func step(_ message: String) throws(Failure) -> String {
         guard message.isCheapToCompare else {
             throw audited(.saslAuthenticationFailed, "\(RequestCost.Refusal.tooManyCombiningMarks)")
         }
         switch phase {
         case .settled, .failed:
-            throw audited(.illegalSaslState, "SaslHandshake comes before SaslAuthenticate")
+            throw audited(.illegalSaslState, "SaslHandshake must precede SaslAuthenticate")
         case .chosen("PLAIN"):
-            // RFC 4616: whom to act for, the user, and the password.
+            // RFC 4616: the authorization identity, the user, and the password.
             let fields = message.fields(separatedBy: "\0")
             guard fields.count == 3, fields[0].isEmpty || fields[0].hasSameBytes(as: fields[1])
             else {
-                throw audited(.saslAuthenticationFailed, "this is no message of PLAIN for one user")
+                throw audited(.saslAuthenticationFailed, "invalid PLAIN message or authzid")
             }
             try settle(as: try authenticator.identify(caller, user: fields[1], password: fields[2]))
             return ""

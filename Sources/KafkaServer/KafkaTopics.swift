@@ -8,12 +8,12 @@ import KafkaWire
 import Metadata
 import NodeCore
 
-/// `CreateTopics`, and topics that are made because somebody asks for them.
+/// Handles `CreateTopics` and automatic topic creation.
 struct KafkaTopics: Sendable {
     let metadata: BrokerMetadata
     let admin: KafkaAdmin
 
-    /// Of the topics that one request asks for, so many are made.
+    /// The maximum number of topics that one request creates automatically.
     private static let mostAtOnce = 100
 
     func createTopics(
@@ -28,7 +28,7 @@ struct KafkaTopics: Sendable {
             }
             return response
         }
-        // A client that is gone has given up, and asks again.
+        // Stop if the client has disconnected; it will retry.
         for topic in request.topics where !Task.isCancelled {
             response.topics.append(
                 await create(topic, validateOnly: request.validateOnly, for: context.caller))
@@ -68,7 +68,7 @@ struct KafkaTopics: Sendable {
         return answer
     }
 
-    /// Tells of a new topic's configs, or why they are not known.
+    /// Adds a new topic's configs to its result, or the error that prevented reading them.
     private func addConfigs(to topic: inout Kafka.CreateTopics.Response.Topic, for caller: Caller)
         async
     {
@@ -84,11 +84,9 @@ struct KafkaTopics: Sendable {
         }
     }
 
-    /// Makes those of the topics that there aren't yet, with the cluster's defaults.
+    /// Creates the missing topics with the cluster's defaults, and returns the failures by topic name.
     ///
-    /// Internal topics are left out: brokers make them in their own shape when they need them.
-    ///
-    /// - Returns: why some could not be made.
+    /// Internal topics are skipped: brokers create them on demand, with their own settings.
     func make(_ names: [String], for caller: Caller) async -> [String: Failure] {
         var refusals: [String: Failure] = [:]
         let image = metadata.current
@@ -99,9 +97,9 @@ struct KafkaTopics: Sendable {
                 try await admin.services.cluster.createTopicAutomatically(name, for: caller)
             } catch {
                 let failure = Failure(error)
-                // Somebody else has asked for it, too.
+                // Another client may have created it concurrently.
                 if failure.code != .topicAlreadyExists { refusals[name] = failure }
-                // Without a controller none of the others can be made either, and each would take seconds to find out.
+                // Without a controller the others would fail too, each after several seconds.
                 if failure.isRetriable { break }
             }
         }
@@ -111,7 +109,7 @@ struct KafkaTopics: Sendable {
 }
 
 extension Failure {
-    /// The refusal of a whole request that would create too many partitions, as in Kafka; `nil` if it would not.
+    /// The error for a whole request that would create too many partitions, as in Kafka; `nil` within the limit.
     init?(partitionsInRequest count: Int) {
         guard count > Settings.maxPartitions else { return nil }
         self.init(
@@ -122,7 +120,7 @@ extension Failure {
 }
 
 extension NewTopic {
-    /// - Throws: what can't be meant, since 0 stands for the cluster's default here and -1 in Kafka's protocol.
+    /// - Throws: for invalid counts, including 0, which means the default in `NewTopic` (Kafka uses -1).
     fileprivate init(_ topic: Kafka.CreateTopics.Request.Topic) throws(Failure) {
         self.init(name: topic.name)
         for config in topic.configs where !KafkaConfig.isNeedless(config.name, config.value) {
@@ -132,12 +130,12 @@ extension NewTopic {
             guard topic.partitionCount == -1 || topic.partitionCount > 0 else {
                 throw Failure(
                     .invalidPartitions,
-                    "a topic has 1 partition or more, not \(topic.partitionCount)")
+                    "a topic needs at least 1 partition, not \(topic.partitionCount)")
             }
             guard topic.replicationFactor == -1 || topic.replicationFactor > 0 else {
                 throw Failure(
                     .invalidReplicationFactor,
-                    "a partition has 1 replica or more, not \(topic.replicationFactor)")
+                    "the replication factor must be at least 1, not \(topic.replicationFactor)")
             }
             partitions = max(0, Int(topic.partitionCount))
             replicationFactor = max(0, Int(topic.replicationFactor))
@@ -146,7 +144,7 @@ extension NewTopic {
         let sorted = topic.assignments.sorted { $0.partition < $1.partition }
         guard sorted.enumerated().allSatisfy({ Int($0.element.partition) == $0.offset }) else {
             throw Failure(
-                .invalidRequest, "replicas have to be given for each partition from 0 on, once")
+                .invalidRequest, "the assignment must list each partition once, starting at 0")
         }
         assignments = sorted.map { $0.brokerIDs.map { NodeID($0) } }
     }

@@ -11,10 +11,10 @@ import NodeCore
 import RPC
 import Transactions
 
-/// Producer ids, and transactions in both of Kafka's forms.
+/// Handles producer ids and both versions of Kafka's transaction protocol.
 ///
-/// In the first a producer adds partitions and groups itself, and keeps its epoch. In the second (KIP-890) its writes add
-/// them, and each `EndTxn` gives it the next epoch.
+/// In version 1 a producer adds partitions and groups explicitly, and keeps its epoch. In version 2 (KIP-890) its
+/// writes add them, and each `EndTxn` bumps the epoch.
 struct KafkaTransactions: Sendable {
     let transactions: TransactionService
     let partitions: PartitionService
@@ -126,9 +126,9 @@ struct KafkaTransactions: Sendable {
         }
     }
 
-    // MARK: Operators
+    // MARK: Admin APIs
 
-    /// Those that this broker coordinates: clients ask all.
+    /// Lists the transactions that this broker coordinates; clients query every broker.
     func listTransactions(
         _ request: Kafka.ListTransactions.Request, for call: KafkaCall<Kafka.ListTransactions>
     ) {
@@ -249,9 +249,9 @@ extension Kafka.DescribeProducers.Response.Topic.Partition.Producer {
 }
 
 extension Result where Failure == Essentials.Failure {
-    /// The code by which a producer decides what to do; `nil` for success.
+    /// The error code for transaction APIs; `nil` for success.
     ///
-    /// - Parameter knowsFencing: the version of its request has `PRODUCER_FENCED`.
+    /// - Parameter knowsFencing: whether the request's version supports `PRODUCER_FENCED`.
     fileprivate func code(knowsFencing: Bool = true) -> ErrorCode? {
         guard case .failure(let error) = self else { return nil }
         return error.code == .producerFenced && !knowsFencing

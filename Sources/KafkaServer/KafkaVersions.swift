@@ -5,14 +5,13 @@ import Metadata
 
 /// Handles `ApiVersions`, the first request that clients send.
 struct KafkaVersions: Sendable {
-    /// Returns the latest metadata.
     var image: @Sendable () -> MetadataImage = { MetadataImage() }
 
-    /// Features of Kafka, by which its clients know what they may use, and the level at which this release has them.
+    /// The Kafka features that clients check, with their fixed levels in this release.
     ///
-    /// - `group.version` 1: groups whose partitions the broker shares out (KIP-848).
+    /// - `group.version` 1: the consumer group protocol (KIP-848).
     /// - `share.version` 1: share groups (KIP-932).
-    /// - `transaction.version` 2: a producer's epoch rises with each transaction (KIP-890).
+    /// - `transaction.version` 2: an epoch bump with each transaction (KIP-890).
     static let fixedFeatures: [(name: String, level: Int16)] = [
         ("group.version", 1), ("share.version", 1), ("transaction.version", 2),
     ]
@@ -25,13 +24,11 @@ struct KafkaVersions: Sendable {
         call.respond(Kafka.ApiVersions.Response(apiKeys: Self.all, featuresOf: image()))
     }
 
-    /// What becomes of a request that nobody serves.
-    ///
-    /// Only to a version of this API that is too new there is an answer, in the oldest form, and the client asks again.
+    /// Returns the ending for an unsupported request: a disconnect, or for `ApiVersions` a version 0 error response.
     static func refusal(of header: KafkaRequestHeader, route: KafkaRoute?) -> KafkaExchange.Ending {
         guard header.apiKey == Kafka.ApiVersions.key else {
             let name = route?.name ?? "API \(header.apiKey)"
-            return .hangUp(reason: "version \(header.version) of \(name) is not served")
+            return .hangUp(reason: "version \(header.version) of \(name) is not supported")
         }
         let response = Kafka.ApiVersions.Response(error: .unsupportedVersion, apiKeys: own)
         return .answer(
@@ -53,7 +50,7 @@ struct KafkaVersions: Sendable {
 }
 
 extension Kafka.ApiVersions.Response {
-    /// With the levels that nodes support, and those that the cluster has agreed on (KIP-584).
+    /// Includes the supported and the finalized feature levels (KIP-584).
     fileprivate init(apiKeys: [API], featuresOf image: MetadataImage) {
         self.init(apiKeys: apiKeys, finalizedFeaturesEpoch: image.nextOffset.rawValue)
         for (name, level) in KafkaVersions.fixedFeatures {

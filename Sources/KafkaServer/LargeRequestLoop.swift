@@ -18,7 +18,7 @@ final class LargeRequestLoop: TaskExecutor {
     }
 }
 
-/// A handler that waits for its turn on an event loop.
+/// A handler that is queued on an event loop.
 ///
 /// When its client disconnects, the request stops counting against the memory budget, so it must be released at once.
 final class QueuedHandler: Sendable {

@@ -5,17 +5,17 @@ import NIOCore
 import NodeCore
 package import RPC
 
-/// What is passed on to the coordinators of groups.
+/// Forwarding to group coordinators.
 extension BrokerPeers {
-    /// The other end of a client's connection, for coordinators that the client has not called itself.
+    /// Carries the client's address in a forwarded request.
     package static let callerHeader = "millrace-forwarded-for"
 
-    /// How long an answer may take where the caller does not say.
+    /// The timeout of a forwarded request without a deadline.
     private static let patience = Duration.seconds(60)
 
-    /// Has another broker answer the call, byte for byte.
+    /// Forwards the call unchanged to another broker, and relays the response.
     ///
-    /// - Parameter failed: called on the call's event loop with the error that came instead.
+    /// - Parameter failed: called on the call's event loop if the request fails.
     package func passOn(
         _ call: ServerCall, to broker: BrokerRegistration,
         failed: @escaping @Sendable (Failure) -> Void
@@ -38,10 +38,10 @@ extension BrokerPeers {
         call.onCancel = { token.cancel() }
     }
 
-    /// Joins a group at its coordinator for a client of this broker.
+    /// Joins a group at its coordinator on behalf of a client of this broker.
     ///
     /// - Parameters:
-    ///   - onEvent: called on any thread with each event and its size, which is to be given back by `consume`.
+    ///   - onEvent: called on any thread with each event and its size, which must be passed to `consume`.
     ///   - onEnd: called on any thread with the reason.
     package func join(
         _ request: WireJoinGroupRequest, at broker: BrokerRegistration, for call: ServerCall,
@@ -61,7 +61,7 @@ extension BrokerPeers {
                 onEnd(error)
             }
         } onEnd: { error in
-            // A broker that is gone, or has ended the stream without a reason, coordinates no more.
+            // A broker that is unreachable, or ends the stream without an error, is no longer the coordinator.
             guard let error, error.code != nil, error.code != .networkException else {
                 return onEnd(
                     Failure(

@@ -9,7 +9,7 @@ import NodeCore
 
 /// `DescribeCluster`, `DescribeQuorum`, `UpdateFeatures` and `UnregisterBroker`.
 extension KafkaAdmin {
-    /// What the log of the metadata is called, as if it were a topic.
+    /// The topic name under which Kafka's protocol describes the metadata log.
     private static let metadataTopic = "__cluster_metadata"
 
     func describeCluster(
@@ -62,7 +62,7 @@ extension KafkaAdmin {
         return response
     }
 
-    /// Raises the levels of features: all of them or none.
+    /// Raises the requested feature levels atomically.
     private func update(_ request: Kafka.UpdateFeatures.Request, for caller: Caller)
         async throws(Failure)
     {
@@ -91,7 +91,7 @@ extension KafkaAdmin {
         guard request.endpointType == 1 else {
             return Response(
                 error: .mismatchedEndpointType,
-                errorMessage: "this is a broker, and controllers do not speak this protocol",
+                errorMessage: "this is a broker; controllers do not serve the Kafka protocol",
                 endpointType: request.endpointType, clusterID: services.metadata.clusterID)
         }
         let brokers = metadata.brokers.values.filter { request.includeFencedBrokers || !$0.fenced }
@@ -109,8 +109,7 @@ extension KafkaAdmin {
 }
 
 extension MetadataService {
-    /// The broker that clients are to send to what they think only a controller takes: any that serves, since all pass
-    /// such calls on.
+    /// The broker that clients are given as the controller: any unfenced one, since all forward admin requests.
     var adminBroker: NodeID? {
         let serving = metadata.current.brokers.values.filter { !$0.fenced }.map(\.id)
         return serving.contains(local) ? local : serving.min()
@@ -131,7 +130,7 @@ extension Kafka.DescribeQuorum.Response {
                         guard topic.name == name, partition.partition == 0 else {
                             return Topic.Partition(
                                 partition: partition.partition, error: .unknownTopicOrPartition,
-                                errorMessage: "only the log of the metadata has a quorum")
+                                errorMessage: "only the metadata log has a quorum")
                         }
                         return Topic.Partition(
                             leaderID: quorum.leaderID, leaderEpoch: quorum.leaderEpoch,

@@ -10,8 +10,8 @@ import NodeCore
 
 /// `DescribeConfigs`, `AlterConfigs`, `IncrementalAlterConfigs` and `ListConfigResources`.
 ///
-/// Kafka knows topics, brokers, and as the broker without a name the defaults of all brokers. Those are the cluster's
-/// configs here, and for topics' configs among them Kafka has other names: `log.retention.ms` for `retention.ms`.
+/// Kafka's broker resource with an empty name maps to the cluster defaults. There, Kafka uses other names for topic
+/// configs, such as `log.retention.ms` for `retention.ms`.
 extension KafkaAdmin {
     func describeConfigs(
         _ request: Kafka.DescribeConfigs.Request, _ context: KafkaContext
@@ -82,7 +82,7 @@ extension KafkaAdmin {
     func listConfigResources(
         _ request: Kafka.ListConfigResources.Request, for call: KafkaCall<Kafka.ListConfigResources>
     ) {
-        // The first version asks for the metrics of clients, of which none are kept.
+        // Version 0 lists client metrics resources, which Millrace does not have.
         do throws(Failure) {
             try services.cluster.authorize(.describeConfigs(topic: nil), of: call.caller)
         } catch {
@@ -128,14 +128,14 @@ extension KafkaAdmin {
         request.resourceType = resource.wireType
         request.resourceName = resource.name
         request.changes = changes
-        // Kafka accepts a min.insync.replicas above the ISR, and its protocol has no way to force it. No record
-        // is lost by it, and the change can be undone.
+        // Kafka accepts a min.insync.replicas above the ISR size, and its protocol has no force flag. The change loses
+        // no records and can be undone.
         request.force = true
         request.validateOnly = validateOnly
         let _: WireAlterConfigsResponse = try await ask("Admin/AlterConfigs", request, for: caller)
     }
 
-    /// What leaves a resource with these configs and no others.
+    /// Returns the changes that leave a resource with exactly these configs.
     private func replacement(
         of resource: NamedResource, by configs: [Kafka.AlterConfigs.Request.Resource.Config]
     ) -> [WireConfigAlteration] {
@@ -202,12 +202,12 @@ extension KafkaAdmin {
         }
     }
 
-    /// All settings of this broker: some may be changed while it runs, and the others stand in its own configuration.
+    /// Returns all configs of this broker, dynamic and static.
     private func brokerConfigs(_ id: NodeID) throws(Failure) -> [KafkaConfig] {
         guard id == services.metadata.local else {
             throw Failure(
                 .invalidRequest,
-                "this is broker \(services.metadata.local); ask broker \(id) itself")
+                "this is broker \(services.metadata.local); send the request to broker \(id)")
         }
         let image = metadata
         return configuration.settings.map { key, value, origin in
@@ -231,7 +231,7 @@ extension KafkaAdmin {
         }
     }
 
-    /// What is set for all brokers.
+    /// Returns the dynamic cluster-wide defaults.
     private func clusterConfigs() -> [KafkaConfig] {
         (metadata.configs[.clusterDefault] ?? [:]).sorted { $0.key < $1.key }.map { name, value in
             let definition = ConfigDefinition.named(name)
@@ -243,13 +243,13 @@ extension KafkaAdmin {
     }
 }
 
-/// What has configs, as Kafka names it.
+/// A config resource, parsed from Kafka's resource type and name.
 private struct NamedResource {
     static let topicType: Int8 = 2
     static let brokerType: Int8 = 4
 
     let resource: ConfigResource
-    /// As the gRPC door has it: none for the cluster.
+    /// The name in the gRPC API; empty for the cluster.
     let name: String
 
     init(_ type: Int8, _ name: String) throws(Failure) {
@@ -259,9 +259,9 @@ private struct NamedResource {
         case (Self.brokerType, let id?): resource = .broker(NodeID(id))
         case (Self.brokerType, nil) where name.isEmpty: resource = .clusterDefault
         case (Self.brokerType, nil):
-            throw Failure(.invalidRequest, "'\(name)' is no broker id")
+            throw Failure(.invalidRequest, "'\(name)' is not a broker id")
         default:
-            throw Failure(.invalidRequest, "only topics and brokers have configs here")
+            throw Failure(.invalidRequest, "only topic and broker resources are supported")
         }
     }
 
@@ -276,7 +276,7 @@ private struct NamedResource {
         }
     }
 
-    /// Our name for what Kafka calls `name`.
+    /// Returns Millrace's name for a Kafka config name.
     func ownName(of name: String) -> String {
         if case .topic = resource { return name }
         return ConfigDefinition.all.first { $0.nodeKey == name }?.name ?? name
@@ -299,7 +299,7 @@ extension WireConfigAlteration {
         else {
             throw Failure(
                 .invalidRequest,
-                "operation \(config.configOperation) on \(config.name) is none, or lacks a value")
+                "operation \(config.configOperation) on \(config.name) is unknown or has no value")
         }
         self.init(name: resource.ownName(of: config.name), operation, config.value ?? "")
     }

@@ -4,7 +4,7 @@ import KafkaWire
 import NodeCore
 import Storage
 
-/// `DescribeLogDirs` and `AlterReplicaLogDirs`, which each broker answers for its own disks.
+/// `DescribeLogDirs` and `AlterReplicaLogDirs`, which each broker serves for its own disks.
 extension KafkaAdmin {
 
     func describeLogDirs(
@@ -89,7 +89,7 @@ extension Kafka.DescribeLogDirs.Response.Result.Topic.Partition {
             offsetLag = max(0, log.highWatermark - log.logEndOffset)
         case .copy(let copied, _, _):
             partitionSize = Int64(copied)
-            // A copy is made by bytes, so it is not known how many records are missing.
+            // The log is copied byte by byte, so the lag in records is unknown.
             offsetLag = -1
             isFutureKey = true
         }

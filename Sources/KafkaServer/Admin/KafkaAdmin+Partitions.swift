@@ -18,7 +18,7 @@ extension KafkaAdmin {
             await spread.untilAllKnow()
         } catch {
             response.error = error.kafkaCode
-            // The first version has room for errors only there.
+            // Version 0 has no top-level error field.
             response.topics = (request.topics ?? []).map { topic in
                 .init(
                     name: topic.name,
@@ -89,7 +89,7 @@ extension KafkaAdmin {
         }
     }
 
-    /// Where the logs of these partitions end on the brokers that serve, by which the replica is chosen that lacks least.
+    /// Returns the log ends of these partitions on all unfenced brokers, so that the most complete replica is elected.
     private func logEnds(
         of topics: [WireElectLeadersRequest.Partitions]
     ) async -> [WireElectLeadersRequest.LogEnd] {
@@ -132,12 +132,12 @@ extension KafkaAdmin {
                 var wish = WireAlterPartitionReassignmentsRequest.Reassignment()
                 wish.topic = topic.name
                 wish.partition = partition.partition
-                // No list ends a reassignment; here as there.
+                // A null list cancels the reassignment, as an empty one does in the gRPC API.
                 wish.replicas = partition.replicas ?? []
                 guard partition.replicas != [] else {
                     throw Failure(
                         .invalidReplicaAssignment,
-                        "\(topic.name)-\(partition.partition) has to have a replica")
+                        "\(topic.name)-\(partition.partition) needs at least one replica")
                 }
                 wire.reassignments.append(wish)
             }

@@ -35,7 +35,7 @@ extension KafkaAdmin {
     ) async -> Kafka.DeleteAcls.Response {
         let image = try? services.cluster.image(for: .alterACLs, of: context.caller)
         var rules = image?.access.rules.all ?? []
-        // The first filter that matches a rule deletes it, so that no rule is in the response twice.
+        // The first filter that matches an ACL deletes it, so that no ACL is in the response twice.
         let found = request.filters.map { filter in
             defer { rules.removeAll(where: filter.matches) }
             return rules.filter(filter.matches)
@@ -52,7 +52,7 @@ extension KafkaAdmin {
             })
     }
 
-    /// Has the changes made that each item of a request stands for, and tells for each why they were not.
+    /// Applies the access changes for each item of a request, and returns each item's failure, if any.
     func alterAccess<Item>(
         _ items: [Item], as operation: AdminOperation, for caller: Caller,
         validateOnly: Bool = false,
@@ -61,7 +61,7 @@ extension KafkaAdmin {
         var failures: [Failure?] = []
         for item in items where !Task.isCancelled {
             do throws(Failure) {
-                // First, because the errors of `changes` tell which users exist.
+                // X8: authorize first, because the errors of `changes` reveal which users exist.
                 try services.cluster.authorize(operation, of: caller)
                 var request = WireAlterAccessRequest()
                 request.changes = try changes(item).map(\.wire)
@@ -78,10 +78,10 @@ extension KafkaAdmin {
     }
 }
 
-/// The numbers by which Kafka's protocol speaks of rules.
+/// The Kafka protocol's codes for ACL pattern types and permission types.
 private enum RuleCode {
     static let any: Int8 = 1
-    /// Of a filter: every rule that is about the resource of that name.
+    /// Kafka's MATCH filter: every ACL that applies to the named resource.
     static let covering: Int8 = 2
     static let literal: Int8 = 3
     static let prefixed: Int8 = 4
@@ -134,8 +134,8 @@ extension AccessRule {
         else {
             throw Failure(
                 .invalidRequest,
-                "a rule allows or denies one operation on a topic, a group, a transactional id or the "
-                    + "cluster, by a name or a prefix")
+                "an ACL must allow or deny one operation on a topic, group, transactional id or the "
+                    + "cluster, with a literal or prefixed pattern")
         }
         self.init(
             rule.principal, operation,

@@ -7,7 +7,7 @@ import NodeCore
 import Replicas
 import SwiftProtobuf
 
-/// The settings of share groups, by the names of Kafka's configs of groups.
+/// Maps Kafka's group configs to share group settings.
 extension KafkaAdmin {
     static let groupType: Int8 = 32
 
@@ -18,7 +18,7 @@ extension KafkaAdmin {
         try services.queues.authorize(GroupAccess(.administer, resource.resourceName), of: caller)
         var request = WireConfigureQueueRequest.with { $0.group = resource.resourceName }
         for config in resource.configs {
-            // Without a value Kafka's default holds again.
+            // Without a value, the config returns to Kafka's default.
             let value = config.configOperation == 0 ? config.value : nil
             switch (config.name, value, Int32(value ?? "")) {
             case ("share.auto.offset.reset", "earliest", _): request.settings.start = .earliest
@@ -33,7 +33,7 @@ extension KafkaAdmin {
             default:
                 throw Failure(
                     .invalidConfig,
-                    "a group has the configs share.auto.offset.reset (earliest or latest), share.record.lock.duration.ms"
+                    "the supported group configs are share.auto.offset.reset (earliest or latest), share.record.lock.duration.ms"
                         + " and share.delivery.count.limit; for more see: millrace group configure --help"
                 )
             }

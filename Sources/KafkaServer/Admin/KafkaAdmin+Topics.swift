@@ -30,8 +30,8 @@ extension KafkaAdmin {
         _ topics: [Kafka.DeleteTopics.Request.Topic], for caller: Caller
     ) async -> Kafka.DeleteTopics.Response {
         var response = Kafka.DeleteTopics.Response()
-        // The controller may take a while. Whoever has given up meanwhile may have had the topic deleted elsewhere, and
-        // made a new one of the same name: so what is deleted is what has the name now.
+        // C12: topics are their ids. Resolve the names now: while the controller is slow, the client may time out,
+        // delete the topic through another broker and recreate it, and the new topic must survive.
         if topics.contains(where: { find($0) == nil }) { await spread.untilAllKnow() }
         let found = topics.map { find($0) }
         for (topic, known) in zip(topics, found) where !Task.isCancelled {
@@ -45,7 +45,7 @@ extension KafkaAdmin {
                     if services.metadata.standing().isFenced {
                         throw Failure(
                             .requestTimedOut,
-                            "this broker may not have heard of the topic yet; try again in a moment"
+                            "this broker is fenced and its metadata may be stale; retry shortly"
                         )
                     }
                     guard topic.topicID == .zero else {
@@ -81,7 +81,7 @@ extension KafkaAdmin {
         let caller = context.caller
         var response = Kafka.CreatePartitions.Response()
         let image = metadata
-        // Topics that the caller may not describe are left out, so that the sum reveals nothing about them.
+        // X8: topics that the caller may not describe are left out, so that the sum reveals nothing about them.
         let added = request.topics.reduce(0) { sum, topic in
             guard let known = image.topic(named: topic.name),
                 services.metadata.visibility(for: caller).includes(.topic(topic.name))
@@ -104,7 +104,7 @@ extension KafkaAdmin {
                 }
                 let grown: WireCreatePartitionsResponse = try await ask(
                     "Admin/CreatePartitions", growth, for: caller)
-                // Clients of this protocol are told when there is nothing to do.
+                // Kafka clients expect an error if the partition count does not increase.
                 guard grown.created > 0 else {
                     throw Failure(
                         .invalidPartitions,
@@ -124,7 +124,7 @@ extension KafkaAdmin {
     ) {
         typealias Response = Kafka.DeleteRecords.Response
         let timeout = Duration.milliseconds(max(0, request.timeoutMilliseconds))
-        // What is said last of a partition counts, and has the only answer.
+        // A repeated partition gets one result, and its last entry wins.
         var offsets: [PartitionName: Int64] = [:]
         for topic in request.topics {
             for partition in topic.partitions {
@@ -162,12 +162,11 @@ extension KafkaAdmin {
 }
 
 extension Kafka.DescribeTopicPartitions.Response {
-    /// The most partitions on one page.
     private static let maxPage = 2_000
 
-    /// One page of the topics by name; the next one begins at its cursor.
+    /// Creates one page of topics in name order, with the cursor of the next page.
     ///
-    /// - Parameter operations: what the caller may do with a topic, as `Visibility.operations` tells it.
+    /// - Parameter operations: returns the caller's authorized operations on a topic, as `Visibility.operations` does.
     init(
         to request: Kafka.DescribeTopicPartitions.Request, in image: MetadataImage,
         operations: (String) -> Int32
@@ -227,7 +226,7 @@ extension Kafka.DescribeTopicPartitions.Response.Topic {
 }
 
 extension MetadataImage {
-    /// The replicas whose brokers are gone, or can't use them.
+    /// Returns the replicas that are offline or on a fenced or unregistered broker.
     func unusableReplicas(of state: PartitionState) -> [NodeID] {
         state.replicas.filter { brokers[$0]?.fenced ?? true || state.offlineReplicas.contains($0) }
     }

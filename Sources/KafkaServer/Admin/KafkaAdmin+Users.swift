@@ -59,7 +59,7 @@ extension KafkaAdmin {
             else {
                 throw Failure(
                     .unacceptableCredential,
-                    "this is no salted password of SCRAM-SHA-256 or SCRAM-SHA-512")
+                    "not a valid salted password for SCRAM-SHA-256 or SCRAM-SHA-512")
             }
             let credential = ScramCredential(
                 mechanism, saltedPassword: Array(addition.saltedPassword.readableBytesView),

@@ -8,21 +8,20 @@ import NodeCore
 import RPC
 import SwiftProtobuf
 
-/// What operators and their tools ask of the cluster.
+/// Handles Kafka's admin APIs, on any broker.
 ///
-/// Any broker takes these calls. Whatever the active controller decides it is asked for as by the gRPC door, so that the
-/// same rules hold; what concerns partitions and disks goes to the same services.
+/// Requests go to the active controller or to the same services as those of the gRPC API, so the same rules apply.
 struct KafkaAdmin: Sendable {
     let services: Services
     let spread: MetadataSpread
     let configuration: NodeConfiguration
 
-    /// How long the active controller may take.
+    /// The timeout of requests to the active controller.
     private static let patience = Duration.seconds(20)
 
     var metadata: MetadataImage { services.metadata.metadata.current }
 
-    /// Asks the active controller, if the caller could do that through the gRPC door.
+    /// Authorizes a request as the gRPC API does (X6), and sends it to the active controller.
     ///
     /// - Parameter method: `Service/Method` of `millrace.v1`.
     func ask<Answer: Message & Sendable>(
@@ -35,6 +34,6 @@ struct KafkaAdmin: Sendable {
 }
 
 extension Failure {
-    /// The code and the text that a client of Kafka's protocol gets.
+    /// The error code and message for a Kafka response.
     var kafkaAnswer: (ErrorCode?, String?) { (kafkaCode, message) }
 }

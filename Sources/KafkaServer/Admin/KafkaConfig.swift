@@ -1,9 +1,9 @@
 import Configuration
 import KafkaWire
 
-/// A config as tools of Kafka show it.
+/// A config entry as Kafka's tools show it.
 struct KafkaConfig {
-    /// Where a value comes from, with Kafka's numbers.
+    /// The source of a value, with Kafka's `ConfigSource` codes.
     enum Source: Int8 {
         case topic = 1
         case broker = 2
@@ -25,7 +25,7 @@ struct KafkaConfig {
     }
 
     var name: String
-    /// The value in force, followed by the values that it overrides, in order of precedence.
+    /// The effective value, followed by the values that it overrides, in order of precedence.
     var values: [Value]
     var isReadOnly = false
     var form: ValueForm?
@@ -47,7 +47,7 @@ struct KafkaConfig {
         return wire
     }
 
-    /// Kafka's number for the type.
+    /// Kafka's `ConfigType` code.
     private var type: Int8 {
         guard let form else { return 0 }
         return switch form {
@@ -61,13 +61,12 @@ struct KafkaConfig {
 }
 
 extension KafkaConfig {
-    /// Whether it is a config of Kafka's that Millrace does not have, and that asks for nothing a client could miss.
+    /// Returns whether an unsupported Kafka config, which tools routinely set, can be ignored without harm to clients.
     ///
-    /// Tools set and clear these as a matter of course, so they are passed over instead of refused.
     /// - Parameter value: `nil` if the config is to be removed.
     static func isNeedless(_ name: String, _ value: String?) -> Bool {
         switch name {
-        // Here the throttled rates hold for all replicas that are being added.
+        // Millrace applies the replication throttle to all replicas that are being added.
         case "leader.replication.throttled.replicas", "follower.replication.throttled.replicas":
             true
         case "preallocate", "segment.jitter.ms", "message.downconversion.enable",

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Bounds the state that one request copies out of group coordinators, until its response is built (X1).
 ///
-/// A short request can name all the groups of a broker. Those that do not fit get an error that clients retry.
+/// A short request can name all the groups of a broker. Those that do not fit get a retriable error.
 final class GroupResponseBudget: Sendable {
     /// No further group is added to a response of this size.
     private static let maxBytes = 32 << 20
@@ -27,14 +27,14 @@ final class GroupResponseBudget: Sendable {
         guard before < Self.maxBytes, let share = account.reserve(response: bytes) else {
             throw Failure(
                 .coordinatorLoadInProgress,
-                "the response has no room for this group; retry, with fewer groups at once")
+                "the response is too large to include this group; retry with fewer groups")
         }
         state.withLock { $0.shares.append(share) }
     }
 
     /// Returns the memory, so that the response can take it.
     func release() {
-        // Releasing a share may run the callbacks of waiting reads, which must not happen under the lock.
+        // Releasing a reservation may run the callbacks of waiting reads, which must not happen under the lock.
         let shares = state.withLock { state in
             defer { state.shares = [] }
             return state.shares

@@ -6,9 +6,7 @@ import KafkaWire
 import NIOCore
 import NodeCore
 
-/// Members that share out the partitions themselves: `JoinGroup`, `SyncGroup`, `Heartbeat` and `LeaveGroup`.
-///
-/// The first two wait for the other members, which holds no thread.
+/// The classic group protocol: `JoinGroup`, `SyncGroup`, `Heartbeat` and `LeaveGroup`.
 extension KafkaGroups {
     func joinGroup(_ request: Kafka.JoinGroup.Request, for call: KafkaCall<Kafka.JoinGroup>) {
         let version = call.version
@@ -49,14 +47,14 @@ extension KafkaGroups {
 
     func leaveGroup(_ request: Kafka.LeaveGroup.Request, for call: KafkaCall<Kafka.LeaveGroup>) {
         typealias Response = Kafka.LeaveGroup.Response
-        // The name is looked up for each member. One that is too long is still too long when it is shortened.
+        // X4: the name is looked up for each member, so bound its length. An overlong name stays invalid.
         let group = request.groupID.shortened
         let isOne = call.version < 3
         let alone = Kafka.LeaveGroup.Request.Member(memberID: request.memberID)
         let members = isOne ? [alone] : request.members
         let parts: ServiceCall<[Result<GroupAnswer, Failure>]> = call.forService { result in
             let errors = ((try? result.get()) ?? []).map(\.groupError)
-            // An error about the coordinator or about access concerns the whole request, not single members.
+            // Coordinator and authorization errors apply to the whole request, not to single members.
             let error = errors.compactMap(\.self).first {
                 isOne || $0.isAboutCoordinator || $0 == .groupAuthorizationFailed
             }
@@ -82,7 +80,6 @@ extension KafkaGroups {
 }
 
 extension Result<GroupAnswer, Failure> {
-    /// The code of what went wrong, if anything did.
     var groupError: ErrorCode? {
         if case .failure(let failure) = self { failure.groupCode } else { nil }
     }
@@ -98,7 +95,7 @@ extension ClassicJoin {
                 group: request.groupID, member: request.memberID,
                 instance: request.groupInstanceID),
             sessionTimeout: session,
-            // The first version has one time for both.
+            // Version 0 has no separate rebalance timeout.
             rebalanceTimeout: version == 0
                 ? session : .milliseconds(request.rebalanceTimeoutMilliseconds),
             protocolType: request.protocolType,
@@ -111,11 +108,11 @@ extension ClassicJoin {
 }
 
 extension Kafka.JoinGroup.Response {
-    /// - Parameter member: the id that the client has named.
+    /// - Parameter member: the member id in the request.
     fileprivate init(_ result: Result<GroupAnswer, Failure>, member: String, version: Int16) {
         switch result {
         case .success(.classicJoined(let joined)):
-            // Earlier versions can't say that the leader need not assign: it goes on as if it were another member.
+            // Earlier versions have no `skipAssignment`, so the leader is treated as an ordinary member.
             let isHidden = joined.skipsAssignment && version < 9
             self.init(
                 generationID: joined.generation, protocolType: joined.protocolType,
@@ -131,7 +128,7 @@ extension Kafka.JoinGroup.Response {
         case .success(.classicMemberID(let id)):
             self.init(error: .memberIDRequired, memberID: id)
         case .success:
-            // A coordinator answers a join with nothing else.
+            // The coordinator has no other response to a join.
             self.init(error: .unknownServerError, memberID: member)
         case .failure(let failure):
             self.init(error: failure.groupCode, memberID: member)
@@ -147,10 +144,10 @@ extension Kafka.SyncGroup.Response {
                 protocolType: synced.protocolType, protocolName: synced.protocolName,
                 assignment: ByteBuffer(bytes: synced.assignment))
         case .success:
-            // A coordinator answers a sync with nothing else.
+            // The coordinator has no other response to a sync.
             self.init(error: .unknownServerError)
         case .failure(let failure):
-            // Clients do not expect to hear here that groups are still being loaded; but they do join again.
+            // Clients do not expect COORDINATOR_LOAD_IN_PROGRESS here, but rejoin after REBALANCE_IN_PROGRESS.
             let code = failure.groupCode
             self.init(error: code == .coordinatorLoadInProgress ? .rebalanceInProgress : code)
         }

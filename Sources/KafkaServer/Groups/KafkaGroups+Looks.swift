@@ -8,7 +8,7 @@ import Metadata
 import NIOCore
 import NodeCore
 
-/// What people want to know of groups, and the end of groups that nobody needs.
+/// `DescribeGroups`, `ConsumerGroupDescribe`, `ListGroups` and `DeleteGroups`.
 extension KafkaGroups {
     func describeGroups(
         _ request: Kafka.DescribeGroups.Request, for call: KafkaCall<Kafka.DescribeGroups>
@@ -46,7 +46,7 @@ extension KafkaGroups {
         }
     }
 
-    /// A group, or `nil` if there is none of that name.
+    /// A group's description, or `nil` if the group does not exist.
     fileprivate typealias Description = Result<GroupDescription?, Failure>
 
     private func describe<API: KafkaAPI>(
@@ -70,7 +70,7 @@ extension KafkaGroups {
         }
     }
 
-    /// Lists what this broker coordinates: clients ask each of them.
+    /// Lists the groups that this broker coordinates; clients query every broker.
     func listGroups(_ request: Kafka.ListGroups.Request, for call: KafkaCall<Kafka.ListGroups>) {
         let states = Set(request.statesFilter.map { $0.lowercased() })
         let types = Set(request.typesFilter.map { $0.lowercased() })
@@ -115,7 +115,7 @@ extension KafkaGroups {
 }
 
 extension GroupDescription.Member {
-    /// About how long it is in an answer.
+    /// The approximate size of the member in a response.
     fileprivate var describedBytes: Int {
         var count = classicMetadata.count + classicAssignment.count
         for topic in topics { count += topic.utf8.count }
@@ -124,7 +124,7 @@ extension GroupDescription.Member {
 }
 
 extension GroupSummary {
-    /// Whether the coordinator shares out the partitions.
+    /// Whether the coordinator assigns the partitions (KIP-848).
     fileprivate var isShared: Bool { `protocol` == .consumer }
 
     fileprivate var protocolType: String {
@@ -135,12 +135,12 @@ extension GroupSummary {
         }
     }
 
-    /// The state as tools know it that speak of members which share out the partitions themselves.
+    /// The name of the state in the classic protocol.
     fileprivate var classicState: String {
         switch state {
         case .empty: "Empty"
         case .joining: "PreparingRebalance"
-        // What they wait for in a group of the newer protocol is the same: everybody's partitions.
+        // KIP-848 groups in these states also wait for the members' assignments.
         case .assigning, .reconciling: "CompletingRebalance"
         case .stable: "Stable"
         }
@@ -166,9 +166,9 @@ extension Kafka.ListGroups.Response.Group {
 }
 
 extension Kafka.DescribeGroups.Response.Group {
-    /// Groups of the newer protocol are described, too, for tools that do not know it.
+    /// Describes any group, including KIP-848 groups for older tools.
     ///
-    /// - Parameter hasUnknown: an unknown group is an error, rather than a dead group.
+    /// - Parameter reportsNotFound: whether an unknown group is an error instead of a dead group.
     fileprivate init(
         _ name: String, _ result: KafkaGroups.Description, operations: Int32, hasUnknown: Bool
     ) {
@@ -199,7 +199,7 @@ extension Kafka.DescribeGroups.Response.Group {
 }
 
 extension Kafka.ConsumerGroupDescribe.Response.Group {
-    /// A group whose members share out the partitions themselves is none here: clients then ask by `DescribeGroups`.
+    /// Reports a classic group as not found, so that clients fall back to `DescribeGroups`.
     fileprivate init(
         _ name: String, _ result: KafkaGroups.Description, operations: Int32,
         in image: MetadataImage
@@ -218,7 +218,7 @@ extension Kafka.ConsumerGroupDescribe.Response.Group {
             members = group.members.map { Member($0, in: image) }
         case .success:
             error = .groupIDNotFound
-            errorMessage = "'\(name)' is no group whose partitions the broker shares out"
+            errorMessage = "'\(name)' is not a group of the consumer protocol (KIP-848)"
         }
     }
 }

@@ -8,7 +8,7 @@ import Metadata
 import NodeCore
 import Transactions
 
-/// How far groups have read: `OffsetCommit`, `TxnOffsetCommit`, `OffsetFetch` and `OffsetDelete`.
+/// `OffsetCommit`, `TxnOffsetCommit`, `OffsetFetch` and `OffsetDelete`.
 extension KafkaGroups {
     // MARK: Commit
 
@@ -27,7 +27,7 @@ extension KafkaGroups {
             guard case .success(let id) = id else { continue }
             entries += topic.partitions.map { OffsetCommitRequest.Entry($0, of: id) }
         }
-        // Clients of KIP-848 make their own ids, and tell them even if they never join.
+        // KIP-848 clients generate their own member ids, and send them even if they never join.
         let member = request.memberEpoch < 0 ? "" : request.memberID
         let commit = OffsetCommitRequest(
             group: request.groupID, member: member, instance: request.groupInstanceID,
@@ -134,7 +134,7 @@ extension KafkaGroups {
 
     // MARK: Fetch
 
-    /// Of a group that nobody knows nothing is committed, which is no error.
+    /// Returns committed offsets; an unknown group has none, which is not an error.
     func offsetFetch(
         _ request: Kafka.OffsetFetch.Request, for call: KafkaCall<Kafka.OffsetFetch>
     ) {
@@ -162,7 +162,7 @@ extension KafkaGroups {
         groups.serveAllHere(.describe, wanted.map(\.groupID), parts) { index, partition, part in
             let group = wanted[index]
             partition.read(part) { coordinator throws(Failure) in
-                // Only members of KIP-848's protocol say who they are.
+                // Only KIP-848 members send a member id and epoch.
                 if let member = group.memberID, group.memberEpoch >= 0 {
                     try coordinator.checkReader(
                         of: group.groupID, member: member, epoch: group.memberEpoch)
@@ -181,14 +181,13 @@ extension KafkaGroups {
     }
 }
 
-/// What a group has committed.
 private struct GroupPositions: Sendable {
     var committed: [CommittedOffset]
-    /// Where the reader has to ask again, since a transaction is about to commit (KIP-447).
+    /// G5: the partitions with pending transactional offsets, for which the client must retry (KIP-447).
     var unstable: Set<TopicPartition>
 }
 
-/// Why each partition of a request was refused, in their order.
+/// Iterates over the errors of a request's partitions, in request order.
 private struct PartitionRefusals {
     private let all: ErrorCode?
     private var rest: ArraySlice<Failure?> = []
@@ -198,7 +197,7 @@ private struct PartitionRefusals {
         if case .success(.committed(let refusals)) = result { rest = refusals[...] }
     }
 
-    /// - Parameter topic: a failure if the coordinator was not asked for its partitions.
+    /// - Parameter topic: a failure if the topic's partitions were not sent to the coordinator.
     mutating func next(of topic: Result<TopicID, Failure>) -> ErrorCode? {
         if let all { return all }
         if case .failure(let failure) = topic { return failure.kafkaCode }
@@ -235,7 +234,7 @@ extension Kafka.OffsetFetch.Response.Group {
         switch result {
         case .failure(let failure):
             error = failure.groupCode
-            // The first version has room for errors only there.
+            // Version 1 has no top-level error field.
             topics = (wanted.topics ?? []).map { topic in
                 Topic(
                     name: topic.name, topicID: topic.topicID,
@@ -269,7 +268,7 @@ extension Kafka.OffsetFetch.Response.Group {
                 let found = lookUp(TopicReference(name: topic.name, id: topic.topicID))
                 let id = try? found.get()
                 var error: ErrorCode?
-                // An unknown name has no offsets, which is no error.
+                // An unknown topic name has no offsets, which is not an error.
                 if case .failure(let failure) = found, failure.code != .unknownTopicOrPartition {
                     error = failure.kafkaCode
                 }
@@ -282,7 +281,7 @@ extension Kafka.OffsetFetch.Response.Group {
                         guard let id,
                             let offset = known[TopicPartition(topic: id, partition: number)]
                         else { return Topic.Partition(unread: number, error: error) }
-                        // What is named often is told once, as the text with an offset may be long.
+                        // X4: a repeated partition gets one result, because its metadata may be long.
                         guard told.insert(offset.partition).inserted else { return nil }
                         return Topic.Partition(offset)
                     })
@@ -298,7 +297,7 @@ extension Kafka.OffsetFetch.Response.Group.Topic.Partition {
             leaderEpoch: committed.leaderEpoch?.rawValue ?? -1, metadata: committed.metadata)
     }
 
-    /// A partition where the group has committed nothing.
+    /// A partition without a committed offset.
     fileprivate init(unread partition: Int32, error: ErrorCode?) {
         self.init(
             partition: partition, offset: -1, leaderEpoch: -1, metadata: "", error: error)
@@ -306,7 +305,7 @@ extension Kafka.OffsetFetch.Response.Group.Topic.Partition {
 }
 
 extension Kafka.OffsetFetch.Response.Topic {
-    /// As it was written before version 8.
+    /// Converts a topic to the layout before version 8.
     fileprivate init(earlier topic: Kafka.OffsetFetch.Response.Group.Topic) {
         self.init(
             name: topic.name,

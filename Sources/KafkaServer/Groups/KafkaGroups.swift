@@ -7,18 +7,17 @@ import Metadata
 import NIOCore
 import NodeCore
 
-/// Consumer groups: members, and how far groups have read.
+/// Handles Kafka's consumer group APIs.
 ///
-/// A group's coordinator serves its members whatever protocol they speak, so one group may have members of this door
-/// and of the gRPC one. Clients of this protocol find the coordinator by `FindCoordinator`; any other broker answers
-/// NOT_COORDINATOR. A member lives as long as its session, and not as its connection: clients connect again.
+/// One group may mix Kafka and gRPC members. Requests are not forwarded: a broker that is not the coordinator responds
+/// with NOT_COORDINATOR. Membership lasts for the session, not the connection, because clients reconnect.
 struct KafkaGroups: Sendable {
     let groups: GroupService
     let transactions: TransactionService
 
     var metadata: MetadataImage { groups.metadata.current }
 
-    /// Has the group's coordinator answer `input`, if that is this broker.
+    /// Submits `input` to the group's coordinator, if that is this broker.
     func perform<API: KafkaAPI>(
         _ call: KafkaCall<API>, in group: String, as operation: GroupOperation,
         _ input: @escaping @Sendable (CallNumber) -> GroupInput,
@@ -30,7 +29,7 @@ struct KafkaGroups: Sendable {
         }
     }
 
-    // MARK: Members that the coordinator gives partitions (KIP-848)
+    // MARK: The consumer protocol (KIP-848)
 
     func consumerGroupHeartbeat(
         _ request: Kafka.ConsumerGroupHeartbeat.Request,
@@ -49,9 +48,10 @@ extension ClientIdentity {
 }
 
 extension Failure {
-    /// The code by which a client of a group decides what to do.
+    /// The error code for group APIs.
     ///
-    /// Clients take most codes that they don't expect for the end. For what passes they look for the coordinator again.
+    /// Clients treat most unexpected codes as fatal, so transient errors become codes that trigger coordinator
+    /// discovery.
     var groupCode: ErrorCode {
         switch kafkaCode {
         case .requestTimedOut, .notEnoughReplicas, .notEnoughReplicasAfterAppend,
@@ -64,7 +64,7 @@ extension Failure {
 }
 
 extension ErrorCode {
-    /// Whether it is not about what was asked for, but about the broker that was asked.
+    /// Whether the error concerns the coordinator rather than the request.
     var isAboutCoordinator: Bool {
         switch self {
         case .coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator: true
@@ -108,7 +108,7 @@ extension Kafka.ConsumerGroupHeartbeat.Response {
                         })
                 })
         case .success:
-            // A coordinator answers a heartbeat with nothing else.
+            // The coordinator has no other response to a heartbeat.
             self.init(error: .unknownServerError)
         case .failure(let failure):
             self.init(error: failure.groupCode, errorMessage: failure.message)
@@ -117,7 +117,7 @@ extension Kafka.ConsumerGroupHeartbeat.Response {
 }
 
 extension [TopicPartition] {
-    /// The numbers of each topic's partitions, in order.
+    /// The partition numbers grouped by topic, both sorted.
     var byTopic: [(topic: TopicID, partitions: [Int32])] {
         Dictionary(grouping: self, by: \.topic).sorted { $0.key < $1.key }
             .map { ($0.key, $0.value.map(\.partition).sorted()) }

@@ -13,23 +13,22 @@ import SwiftProtobuf
 
 /// Share groups (KIP-932): `ShareGroupHeartbeat`, `ShareFetch` and `ShareAcknowledge`.
 ///
-/// Every worker is given all partitions of its topics. It asks their leaders for records, and each of those asks the group's
-/// coordinator, as a worker of the gRPC door does.
+/// Each member is assigned all partitions of its topics. It fetches from their leaders, which forward to the
+/// coordinator.
 struct KafkaShareGroups: Sendable {
     private struct Member: Sendable {
         var topics: [String] = []
         var epoch: Int32 = 0
-        /// How many partitions of each topic it was told of.
+        /// The partition count of each topic in the last assignment.
         var told: [TopicID: Int]?
     }
 
     private struct Session: Sendable {
-        /// Of the next request.
+        /// The expected epoch of the next request.
         var epoch: Int32 = 0
         var partitions: Set<TopicPartition> = []
     }
 
-    /// What a worker says of some offsets.
     private struct Acknowledgement {
         var partition: TopicPartition
         var first: Int64
@@ -43,7 +42,7 @@ struct KafkaShareGroups: Sendable {
     }
     private let sessions = KafkaShareMembers<Session> { 32 * $0.partitions.capacity }
 
-    /// The most topics of a member, and partitions of a session.
+    /// The maximum number of topics per member, and of partitions per session.
     private static let maxCount = 1_000
 
     func shareGroupHeartbeat(
@@ -81,7 +80,8 @@ struct KafkaShareGroups: Sendable {
         else {
             throw Failure(
                 .invalidRequest,
-                "a worker reads at most \(Self.maxCount) topics, with names that topics can have")
+                "a share consumer can subscribe to at most \(Self.maxCount) topics, with valid names"
+            )
         }
         try service.authorize(
             GroupAccess(.participate, group, topics: topics ?? []), of: call.caller)
@@ -93,10 +93,10 @@ struct KafkaShareGroups: Sendable {
             if request.memberEpoch <= 0 { known = request.memberEpoch == 0 ? Member() : nil }
             guard request.memberEpoch >= 0 else { return response }
             guard var member = known else {
-                throw Failure(.unknownMemberID, "this broker does not know the worker; join again")
+                throw Failure(.unknownMemberID, "this broker does not know the member; join again")
             }
             member.topics = topics ?? member.topics
-            // A topic whose permission was revoked since the worker subscribed leaves its assignment.
+            // X7: a topic whose permission was revoked since the member subscribed leaves its assignment.
             let counts = Dictionary(
                 visibility.filter(member.topics) { .topic($0) }.compactMap {
                     image.topic(named: $0)
@@ -107,7 +107,7 @@ struct KafkaShareGroups: Sendable {
             if counts != member.told {
                 (member.told, member.epoch) = (counts, max(1, member.epoch &+ 1))
             }
-            // Until the worker names the epoch, it may not have heard of it.
+            // Resend the assignment until the member confirms its epoch.
             if member.epoch != request.memberEpoch {
                 response.assignment = .init(
                     topics: counts.sorted { $0.key < $1.key }.map {
@@ -122,9 +122,7 @@ struct KafkaShareGroups: Sendable {
 
     // MARK: Sessions
 
-    /// Takes the next request of a session into account.
-    ///
-    /// - Returns: the session's partitions.
+    /// Applies a request to its share session, and returns the session's partitions.
     private func advance(
         _ group: String, _ member: String, epoch: Int32, adding: [TopicPartition] = [],
         removing: [TopicPartition] = [], now: NIODeadline
@@ -133,12 +131,12 @@ struct KafkaShareGroups: Sendable {
             known throws(Failure) in
             guard var session = epoch == 0 ? Session() : known else {
                 throw Failure(
-                    .shareSessionNotFound, "this broker has no session of the worker; open one")
+                    .shareSessionNotFound, "the member has no share session here; open one")
             }
             guard epoch == session.epoch || epoch == -1 else {
                 throw Failure(
                     .invalidShareSessionEpoch,
-                    "the session goes on with epoch \(session.epoch), not \(epoch)")
+                    "expected share session epoch \(session.epoch), not \(epoch)")
             }
             session.epoch = epoch == .max ? 1 : epoch + 1
             session.partitions = session.partitions.union(adding).subtracting(removing)
@@ -152,7 +150,7 @@ struct KafkaShareGroups: Sendable {
 
     // MARK: Acknowledging
 
-    /// Tells the coordinator, and calls `next` with why what was said of a partition did not count.
+    /// Sends acknowledgements to the coordinator, and calls `next` with the failures by partition.
     private func acknowledge(
         _ all: [Acknowledgement], _ group: String, _ member: String,
         leaving left: Set<TopicPartition>,
@@ -183,10 +181,10 @@ struct KafkaShareGroups: Sendable {
                 partitions.count + said.types.count <= ShareGroupService.maxCount
             else {
                 refusals[said.partition] = Failure(
-                    .invalidRequest, "an acknowledgement makes no sense")
+                    .invalidRequest, "invalid offset range, types or number of acknowledgements")
                 continue
             }
-            // Where there is no record, nothing was acquired.
+            // Type 0 marks a gap, where no record was acquired.
             for (index, type) in said.types.enumerated() where type != 0 {
                 partitions.append(said.partition)
                 request.verdicts.append(
@@ -304,7 +302,7 @@ struct KafkaShareGroups: Sendable {
                 var acquire = WireAcquireRequest.with { ($0.group, $0.worker) = (group, member) }
                 acquire.maxRecords = request.maxRecords
                 acquire.maxWaitMs = request.maxWaitMilliseconds
-                // As in Kafka, unless the group's settings say otherwise.
+                // Kafka's default; the group's settings override it.
                 acquire.start = .latest
                 self.acquire(acquire, from: wanted, into: answer, answered)
             }
@@ -353,7 +351,7 @@ struct KafkaShareGroups: Sendable {
 }
 
 extension Failure {
-    /// Workers know nothing of a coordinator behind the leader, and come again after this error.
+    /// Maps transient coordinator errors to one that share consumers retry, since they only know the leader.
     fileprivate var forWorker: Failure {
         isRetriable || code == nil ? Failure(.notLeaderOrFollower, message) : self
     }

@@ -2,10 +2,9 @@ import Essentials
 import NIOCore
 import Synchronization
 
-/// What this broker remembers of the workers of share groups that speak Kafka's protocol, whose requests say only what has
-/// changed.
+/// Per-member state of Kafka share consumers, whose requests are incremental.
 ///
-/// Nothing of it is durable, or has to be: a worker that is not known begins anew, and keeps its locks.
+/// The state need not be durable: an unknown member starts over and keeps its record locks.
 final class KafkaShareMembers<Value: Sendable>: Sendable {
     struct Key: Hashable, Sendable {
         var group: String
@@ -23,19 +22,19 @@ final class KafkaShareMembers<Value: Sendable>: Sendable {
         var bytes = 0
     }
 
-    // A lock, because a worker may come again by a connection on another loop.
+    // A lock, because a member may reconnect on another event loop.
     private let state = Mutex(State())
     private let footprint: @Sendable (Value) -> Int
 
-    /// Beyond this, the workers that were used least recently are forgotten (X5).
+    /// X5: above this size, the least recently used members are evicted.
     private static var maxBytes: Int { 16 << 20 }
 
-    /// - Parameter footprint: about the memory for a value.
+    /// - Parameter footprint: estimates the memory of a value, in bytes.
     init(footprint: @escaping @Sendable (Value) -> Int) {
         self.footprint = footprint
     }
 
-    /// Calls `body` with what is remembered of the worker; `nil` forgets it.
+    /// Calls `body` with the member's state; setting it to `nil` removes the member.
     func update<Result: Sendable>(
         _ key: Key, now: NIODeadline, _ body: (inout Value?) throws(Failure) -> Result
     ) throws(Failure) -> Result {

@@ -7,7 +7,7 @@ import Metadata
 import NIOCore
 import Records
 
-/// The answer to a `ShareFetch`, while it is put together.
+/// Builds a `ShareFetch` response.
 struct ShareAnswer: Sendable {
     typealias Partition = Kafka.ShareFetch.Response.Topic.Partition
 

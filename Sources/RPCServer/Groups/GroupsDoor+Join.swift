@@ -7,7 +7,7 @@ import NodeCore
 import RPC
 
 extension GroupsDoor {
-    /// Makes the client a member for as long as its stream is open.
+    /// Joins the client to a group for as long as its stream is open.
     func join(_ request: WireJoinGroupRequest, _ call: ServerCall) {
         let access = GroupAccess(
             .participate, request.group, topics: request.topics, pattern: request.topicPattern)
@@ -36,9 +36,7 @@ extension GroupsDoor {
         }
     }
 
-    /// Removes a static member, whose partitions would otherwise stay reserved for a session.
-    ///
-    /// If that fails, the member is removed when its session expires.
+    /// Removes a static member, whose partitions would otherwise stay reserved until its session expires.
     private func remove(_ member: String, from group: String, on eventLoop: any EventLoop) {
         let call = ServiceCall<GroupAnswer>(node: groups, on: eventLoop) { _ in }
         groups.coordinators.serve(group, call) { state throws(Failure) in
@@ -68,7 +66,7 @@ extension MemberHeartbeat {
         if request.rebalanceTimeoutMs > 0 {
             rebalanceTimeout = .milliseconds(request.rebalanceTimeoutMs)
         }
-        // Who comes back may leave out what has not changed.
+        // A rejoining member may omit unchanged fields.
         let isBack = request.memberEpoch > 0
         if !isBack || !request.topics.isEmpty || !request.topicPattern.isEmpty {
             topics = request.topics

@@ -9,7 +9,7 @@ import NIOCore
 import NodeCore
 import RPC
 
-/// What people want to know of groups, and the end of groups that nobody needs.
+/// `DeleteGroup`, `ListGroups` and `DescribeGroup`.
 extension GroupsDoor {
     func deleteGroup(
         _ request: WireDeleteGroupRequest, _ partition: GroupPartition, _ call: ServerCall
@@ -21,7 +21,7 @@ extension GroupsDoor {
 
     // MARK: All groups
 
-    /// Asks every broker that coordinates some partition of `__consumer_offsets`.
+    /// Collects the groups from every broker that leads a partition of `__consumer_offsets`.
     func list(_ request: WireListGroupsRequest, _ call: ServerCall) {
         let leaders = groups.leaders
         let numbers = Dictionary(grouping: leaders.indices) { leaders[$0] }
@@ -87,10 +87,9 @@ extension GroupsDoor {
             })
     }
 
-    /// A call to a service that is one of several which `call` needs; it may go to another broker, even if
-    /// `call` has come from one.
+    /// Returns a subrequest of `call`, which may be forwarded even if `call` itself was.
     ///
-    /// This broker asks in its own name, because the call has been authorized already.
+    /// It runs as this node, because `call` is already authorized.
     func part<Answer>(
         of call: ServerCall, completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {
@@ -121,13 +120,13 @@ extension GroupsDoor {
             guard let description = coordinator.describe(group) else {
                 throw Failure(
                     .groupIDNotFound,
-                    "there is no group '\(group)'; `millrace group list` shows those there are")
+                    "there is no group '\(group)'; list the groups with `millrace group list`")
             }
             return (description, coordinator.offsets(of: group))
         }
     }
 
-    /// Asks the leaders of the remaining positions, some at a time, and responds when none remain.
+    /// Queries the leaders of the remaining positions in batches, and then responds.
     private func addLag(
         of remaining: ArraySlice<GroupPosition>, to response: WireDescribeGroupResponse,
         _ call: ServiceCall<WireDescribeGroupResponse>
@@ -201,7 +200,7 @@ extension WireGroupSummary {
 }
 
 extension WireDescribeGroupResponse {
-    /// Leaves out the topics that the caller may not describe.
+    /// X8: removes the topics that the caller may not describe.
     mutating func filter(by visibility: Visibility) {
         partitions = visibility.filter(partitions) { .topic($0.topic) }
         members = members.map { member in

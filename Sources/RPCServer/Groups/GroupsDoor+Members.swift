@@ -6,7 +6,7 @@ import NodeCore
 import RPC
 import SwiftProtobuf
 
-/// What members say beside their streams.
+/// `UpdateMember` and `Leave`, which members call outside their streams.
 extension GroupsDoor {
     func update(
         _ request: WireUpdateMemberRequest, _ partition: GroupPartition, _ call: ServerCall
@@ -14,7 +14,8 @@ extension GroupsDoor {
         guard request.memberEpoch > 0, !request.memberID.isEmpty else {
             throw Failure(
                 .invalidRequest,
-                "give the member_id and member_epoch of the newest event; `Join` makes a member")
+                "set member_id and member_epoch from the latest event; call `Join` to become a member"
+            )
         }
         guard request.hasProposal else { return heartbeat(request, partition, call) }
         let names = TopicNames(groups.metadata.current)
@@ -66,7 +67,7 @@ extension GroupsDoor {
     ) throws(Failure) {
         guard !request.memberID.isEmpty || !request.instanceID.isEmpty else {
             throw Failure(
-                .invalidRequest, "say who leaves: `member_id` and `instance_id` are both empty")
+                .invalidRequest, "`member_id` and `instance_id` are both empty; set one of them")
         }
         partition.perform(
             call.answering(mayBePassedOn: false) { _ in WireLeaveGroupResponse() }

@@ -9,16 +9,16 @@ import NodeCore
 import RPC
 import Replicas
 
-/// How far groups have read.
+/// `CommitOffsets`, `FetchOffsets` and `DeleteOffsets`.
 extension GroupsDoor {
-    /// The most partitions of one call: the answer has more to say of each than the question.
+    /// X4: the maximum number of partitions per request, since each takes more space in the response.
     private static let maxPartitions = 50_000
 
     private func checkCount(_ count: Int) throws(Failure) {
         guard count <= Self.maxPartitions else {
             throw Failure(
                 .invalidRequest,
-                "a call names at most \(Self.maxPartitions) partitions, and this one \(count); make several"
+                "a request can name at most \(Self.maxPartitions) partitions, not \(count); split it"
             )
         }
     }
@@ -41,8 +41,8 @@ extension GroupsDoor {
         guard request.memberID.isEmpty else {
             return commit(request, known, refusals, partition, call)
         }
-        // Members have read what they commit. People and tools may be wrong, and then a group would begin again
-        // where it was not meant to: so the leaders are asked.
+        // Members commit what they have read. Operators and tools may commit past the end, which would later reset the
+        // group's position, so their offsets are checked with the leaders.
         let latest = request.offsets.map {
             OffsetRequest(
                 partition: PartitionName(topic: $0.topic, partition: $0.partition), query: .latest)
@@ -59,7 +59,7 @@ extension GroupsDoor {
             })
     }
 
-    /// - Parameter end: what the leader says, if it can be reached.
+    /// - Parameter end: the leader's latest offset; the check is skipped if it is unavailable.
     private func beyondEnd(
         _ commit: WireOffsetCommit, _ end: Result<OffsetOutcome, Failure>
     ) -> Failure? {
@@ -72,7 +72,7 @@ extension GroupsDoor {
                 + "\(commit.offset); commit \(end) at most")
     }
 
-    /// - Parameter refusals: of each offset that is not worth asking for.
+    /// - Parameter failures: the error of each offset that was already rejected.
     private func commit(
         _ request: WireCommitOffsetsRequest, _ topics: [TopicID?], _ refusals: [Failure?],
         _ partition: GroupPartition, _ call: ServerCall
@@ -128,7 +128,7 @@ extension GroupsDoor {
             let id = names.id(named: topic.topic, id: topic.topicID)
             return topic.partitions.compactMap { number -> WireCommittedOffset? in
                 if let id, let found = known[TopicPartition(topic: id, partition: number)] {
-                    // A partition that is named repeatedly gets one result, because its metadata may be long.
+                    // X4: a repeated partition gets one result, because its metadata may be long.
                     return told.insert(found.partition).inserted ? WireCommittedOffset(found) : nil
                 }
                 var nothing = WireCommittedOffset()
@@ -178,7 +178,7 @@ extension OffsetCommitRequest.Entry {
 }
 
 extension GroupAnswer {
-    /// For each partition of the request, why it was refused.
+    /// The error of each partition in the request, if any.
     var refusals: [Failure?] {
         if case .committed(let refusals) = self { refusals } else { [] }
     }

@@ -10,17 +10,13 @@ import NodeCore
 import RPC
 import SwiftProtobuf
 
-/// `millrace.v1.Groups`: members of consumer groups, and how far groups have read.
-///
-/// Any broker takes these calls. What concerns one group is answered by its coordinator: the call is passed on to
-/// it byte for byte, where this broker is not it.
+/// Handles `millrace.v1.Groups` on any broker, and forwards requests for a group to its coordinator.
 struct GroupsDoor: Sendable {
     let groups: GroupService
     let partitions: PartitionService
     let peers: BrokerPeers
 
-    /// How long the coordinator is looked for again when the broker that should be it says that it is not, or is not
-    /// there: one of both brokers has not heard of the newest leader yet.
+    /// How long to retry when the coordinator is unreachable or has moved, while new metadata propagates.
     private static let patience = TimeAmount.seconds(10)
     private static let pause = TimeAmount.milliseconds(50)
 
@@ -62,7 +58,7 @@ struct GroupsDoor: Sendable {
         }
     }
 
-    /// Has `here` answer a method where this broker coordinates the request's group.
+    /// Registers a method that `here` handles on the group's coordinator.
     private func serve<Request: Message & Sendable>(
         _ method: String, in router: inout Router, maxRequestBytes: Int = Router.smallRequest,
         access: @escaping @Sendable (Request) -> GroupAccess,
@@ -77,7 +73,7 @@ struct GroupsDoor: Sendable {
         }
     }
 
-    /// The same for a method whose response names topics that the caller may not be allowed to describe.
+    /// Like `serve`, for a method whose response may name topics that the caller may not describe (X8).
     private func serveFiltered<Request: Message & Sendable, Response: Message & Sendable>(
         _ method: String, in router: inout Router,
         access: @escaping @Sendable (Request) -> GroupAccess,
@@ -121,7 +117,7 @@ struct GroupsDoor: Sendable {
         }
     }
 
-    /// Calls `found` with the group's coordinator; what it throws ends the call.
+    /// Calls `found` with the group's coordinator; an error that it throws fails the call.
     func findCoordinator(
         for access: GroupAccess, _ call: ServerCall,
         found: @escaping (GroupService.Coordinator) throws(Failure) -> Void

@@ -7,10 +7,9 @@ import NIOCore
 import NodeCore
 import RPC
 
-/// The stream of one member of a group to its client: brings what the coordinator says, be that here or on another
-/// broker, and tells the coordinator how the stream has ended.
+/// A group member's stream, which relays events from the local or remote coordinator and reports its end to it.
 final class MemberConnection: @unchecked Sendable {
-    // Sendable: used on the call's event loop only, but for constants.
+    // Sendable: mutable state is confined to the call's event loop.
 
     private enum Coordinator {
         case none
@@ -30,14 +29,14 @@ final class MemberConnection: @unchecked Sendable {
     private var hasAnswered = false
     private var sessionTimeout = Duration.zero
 
-    /// More than the records that are read ahead, and any assignment.
+    /// Larger than the record read-ahead plus any assignment.
     private static let maxUnreadBytes = 32 << 20
     /// How long a member whose token has expired keeps its partitions, so that it can return with a new one.
     private static let tokenGrace = TimeAmount.seconds(1)
 
     /// - Parameters:
-    ///   - records: reads them for the client, if it wants that.
-    ///   - onEvicted: called when the member has lost its access, and the coordinator was told that it is gone.
+    ///   - records: reads records for the client, if it has requested them.
+    ///   - onEvicted: called after the member has lost its access and was detached from the coordinator.
     init(
         _ call: ServerCall, group: String, records: MemberRecords?, groups: GroupService,
         onEvicted: @escaping (_ member: String) -> Void
@@ -95,7 +94,7 @@ final class MemberConnection: @unchecked Sendable {
 
     private func attach(_ coordinator: Coordinator) {
         self.coordinator = coordinator
-        // The coordinator may have refused the member before it was attached.
+        // The coordinator may have rejected the member before it was attached.
         if call.isClosed { detach(isGone: true) }
     }
 
@@ -121,7 +120,7 @@ final class MemberConnection: @unchecked Sendable {
             return fail(
                 Failure(
                     status: .resourceExhausted,
-                    "the client does not read its stream: \(call.queuedBytes) bytes wait for it; "
+                    "the client does not read its stream: \(call.queuedBytes) bytes are queued; "
                         + "join again"))
         }
         call.send(event)
@@ -144,14 +143,13 @@ final class MemberConnection: @unchecked Sendable {
         }
     }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// The stream can't go on, and the client hears why.
     private func fail(_ reason: Failure) {
         close()
         call.fail(reason)
         if reason.status == .permissionDenied { return evict() }
-        // Who got the records by the stream has nothing to go on with.
+        // A member that receives its records through the stream cannot continue without it.
         detach(isGone: records != nil)
     }
 
@@ -160,8 +158,8 @@ final class MemberConnection: @unchecked Sendable {
         if call.wasRevoked { return evict() }
         let isGone = call.wasLeftByPeer
         guard call.header(BrokerPeers.passedOnHeader) != nil else { return detach(isGone: isGone) }
-        // A broker has passed the member on. It resets the stream when the member has gone; if it dies itself, the
-        // member may live and come back through another one.
+        // The stream is forwarded. The forwarding broker resets it when the member leaves; if that broker dies instead,
+        // the member may be alive and rejoin through another one.
         eventLoop.assumeIsolated().execute {
             self.detach(isGone: isGone && !self.call.hasLostConnection)
         }
@@ -175,7 +173,7 @@ final class MemberConnection: @unchecked Sendable {
         }
         eventLoop.assumeIsolated().scheduleTask(in: isExpired ? Self.tokenGrace : .zero) {
             [isExpired] in
-            // The coordinator ends this stream when the member returns by another one.
+            // The coordinator ends this stream when the member rejoins on another one.
             if isExpired, case .none = self.coordinator { return }
             self.detach(isGone: true)
             if !self.memberID.isEmpty { self.onEvicted(self.memberID) }
@@ -184,8 +182,8 @@ final class MemberConnection: @unchecked Sendable {
 
     private func brokerStops(_ reason: Failure) {
         guard !call.isClosed else { return }
-        // The member goes on meanwhile, and comes back through another broker. Its coordinator notices that this
-        // broker is gone.
+        // The member keeps consuming, and rejoins through another broker. Its coordinator detects that this broker is
+        // gone.
         if case .elsewhere = coordinator { coordinator = .none }
         fail(reason)
     }
@@ -203,8 +201,8 @@ final class MemberConnection: @unchecked Sendable {
         case .here(let partition, let stream): partition.streamEnded(stream, isGone: isGone)
         case .elsewhere(let stream) where isGone: stream.cancel()
         case .elsewhere(let stream):
-            // To the coordinator the end of the stream means that the member has gone. One that is only cut off may go
-            // on for a session, or come back meanwhile.
+            // G1: one owner per partition. The coordinator treats the end of the stream as a leave, so delay it: a
+            // disconnected member may keep consuming for a session timeout, or rejoin meanwhile.
             eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(sessionTimeout.nanoseconds)) {
                 stream.cancel()
             }

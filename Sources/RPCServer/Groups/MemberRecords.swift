@@ -9,20 +9,18 @@ import RPC
 import Records
 import Replicas
 
-/// Reads the partitions that a member has, wherever they are, and sends their records by its stream, as fast as the
-/// client takes them.
+/// Fetches a member's assigned partitions from any broker, and sends the records on its stream with backpressure.
 ///
-/// Of each partition there is one fetch under way, or one answer that waits for the client. Nothing is fetched for a
-/// client that has enough to read.
+/// Each partition has at most one fetch in flight or one result waiting for the client.
 final class MemberRecords: @unchecked Sendable {
-    // Sendable: used on the call's event loop only.
+    // Sendable: confined to the call's event loop.
 
-    /// Records in the form in which they are sent.
+    /// Records encoded as a stream message.
     private struct Piece: Sendable {
         var message: ByteBuffer
-        /// Where to go on.
+        /// The next offset to fetch.
         var next: Offset?
-        /// The leader epoch of the record before that.
+        /// The leader epoch of the record before `next`.
         var lastEpoch: LeaderEpoch?
         /// The member's epoch, which is in the message.
         var epoch: Int32
@@ -31,18 +29,18 @@ final class MemberRecords: @unchecked Sendable {
 
     private final class Reading {
         enum Phase {
-            /// Nothing is under way; it may be in `paused`.
+            /// Nothing is in flight; the partition may be in `paused`.
             case idle
-            /// It is asked where to begin.
+            /// The start offset is being looked up.
             case locating(ServiceCall<OffsetOutcome>)
             case fetching(ServiceCall<FetchOutcome>)
             case converting(RecordWorkers.Ticket, bytes: Int)
-            /// It waits in `ready` until the client takes more.
+            /// Queued in `ready` until the stream is writable.
             case ready(Piece)
             case pausing(Scheduled<Void>)
             case ended
 
-            /// What was read and has not been sent.
+            /// The bytes that were read but not sent.
             var bytes: Int {
                 switch self {
                 case .converting(_, let bytes): bytes
@@ -53,13 +51,13 @@ final class MemberRecords: @unchecked Sendable {
         }
 
         let partition: PartitionName
-        /// Of the topic: one that was made again under its name is read from its beginning.
+        /// C12: a recreated topic has a new id, and inherits no position.
         let topicID: String
-        /// The next record to be read; `nil` until it is known where to begin.
+        /// The next offset to read; `nil` until the start offset is known.
         var position: Offset?
         /// The leader epoch of the record before `position`, if known.
         var lastEpoch: LeaderEpoch?
-        /// How often the partition has been said not to have `position`.
+        /// The number of OFFSET_OUT_OF_RANGE errors for `position`.
         var outOfRangeAnswers = 0
         var route: RelayedRoute
         var phase = Phase.idle
@@ -83,24 +81,24 @@ final class MemberRecords: @unchecked Sendable {
     private let maxBytes: Int
     private var readings: [PartitionName: Reading] = [:]
     private var ready = Deque<Reading>()
-    /// Those that go on once the client has read more.
+    /// The partitions that resume once the client has read more.
     private var paused: [PartitionName: Reading] = [:]
-    /// The sum of what the readings have read and not sent.
+    /// The bytes of all partitions that were read but not sent.
     private var bytesAhead = 0
     private var memberID = ""
     private var epoch: Int32 = 0
 
-    /// Called when the stream can't go on.
+    /// Called when the stream must fail.
     var onFailure: ((Failure) -> Void)?
 
-    /// The most that is read ahead for one member, but for a batch of each partition.
+    /// The read-ahead limit per member, which one batch per partition may exceed.
     private static let maxBytesInAll = 8 << 20
     private static let minBytes = 16 << 10
-    /// How long a partition may be without news before it is looked for again.
+    /// How long a fetch waits on an idle partition before it is routed again.
     private static let maxWait = Duration.seconds(60)
     private static let pause = TimeAmount.milliseconds(200)
 
-    /// - Parameter near: whether the client wants records of replicas that are near, and not of leaders only.
+    /// - Parameter near: whether to read from nearby replicas, not only from leaders.
     init(
         _ wanted: WireRecordDelivery, near: Bool, for call: ServerCall, partitions: PartitionService
     ) {
@@ -113,9 +111,9 @@ final class MemberRecords: @unchecked Sendable {
             wanted.maxBytes > 0 ? Int(wanted.maxBytes) : 1 << 20, ReadableRecords.maxBytes)
     }
 
-    // MARK: What the member has
+    // MARK: Assignment
 
-    /// Learns from an event that the client has been sent.
+    /// Updates the epoch and the assignment from an event that was sent to the client.
     func take(_ event: WireGroupEvent) {
         memberID = event.memberID
         epoch = event.memberEpoch
@@ -209,13 +207,13 @@ final class MemberRecords: @unchecked Sendable {
             reading.route.suggested(replica, now: eventLoop.now)
             if replica != nil { return proceed(reading) }
         case (.failure, .replica):
-            // The leader knows better, or says why.
+            // Fall back to the leader, whose response is authoritative.
             reading.route.refused(now: eventLoop.now)
             return proceed(reading)
         default: break
         }
         switch result {
-        // Many may come at the same time, and what there is no room for is fetched again.
+        // Many fetches may complete at once; results over the read-ahead limit are dropped and refetched.
         case .success where !hasRoom: paused[reading.partition] = reading
         case .success(let outcome):
             reading.outOfRangeAnswers = 0
@@ -233,7 +231,7 @@ final class MemberRecords: @unchecked Sendable {
 
     private func failed(_ reading: Reading, _ error: Failure) {
         if error.code == .offsetOutOfRange {
-            // A leader that has been replaced, and has not heard of that, may lack the newest records.
+            // Retry first: a deposed leader with stale metadata may lack the newest records.
             reading.outOfRangeAnswers += 1
             guard reading.outOfRangeAnswers > 2 else { return tryLater(reading) }
             reading.outOfRangeAnswers = 0
@@ -261,16 +259,16 @@ final class MemberRecords: @unchecked Sendable {
         onFailure?(error)
     }
 
-    // MARK: Where to begin
+    // MARK: Offset reset
 
-    /// - Parameter gap: where the next record would have been; `nil` if nothing was committed.
+    /// - Parameter gap: the out-of-range position; `nil` if no offset was committed.
     private func locate(_ reading: Reading, after gap: Offset?) {
         guard reset != .fail else {
             return fail(
                 reading,
                 Failure(
                     .offsetOutOfRange,
-                    "the group has not committed an offset there; commit one, or ask for another `reset`"
+                    "the group has no committed offset for it; commit one, or choose another `reset`"
                 ))
         }
         let request = OffsetRequest(
@@ -283,8 +281,8 @@ final class MemberRecords: @unchecked Sendable {
             }
             reading.position = start
             reading.lastEpoch = nil
-            // G9: a group that begins at the end commits that, or its next member would begin behind what comes
-            // meanwhile.
+            // G9: no record is skipped. A member that starts at the end learns the offset and commits it, or its
+            // successor would skip the records that arrive meanwhile.
             if gap != nil || self.reset == .latest {
                 self.tell(start, after: gap, reading.partition)
             }
@@ -294,7 +292,7 @@ final class MemberRecords: @unchecked Sendable {
         partitions.perform(request, question)
     }
 
-    /// Tells where the client's records begin.
+    /// Sends the client its start offset, and the skipped range if there is one.
     private func tell(_ start: Offset, after gap: Offset?, _ partition: PartitionName) {
         var records = WirePartitionRecords(partition)
         if let gap {
@@ -305,7 +303,7 @@ final class MemberRecords: @unchecked Sendable {
         call.send(WireGroupEvent(records, memberID, epoch))
     }
 
-    // MARK: To the client
+    // MARK: Sending
 
     private func convert(_ outcome: FetchOutcome, of reading: Reading, from position: Offset) {
         guard outcome.batches.readableBytes > 0 else { return proceed(reading) }
@@ -343,22 +341,22 @@ final class MemberRecords: @unchecked Sendable {
                 self.send()
             case .failure(let error)?:
                 self.failed(reading, error)
-                // Other partitions may have waited for the room that this one took.
+                // Other partitions may be waiting for the read-ahead capacity that this one held.
                 self.resumeThosePaused()
-            // The broker stops.
+            // The broker is shutting down.
             case nil: break
             }
         }
         enter(.converting(ticket, bytes: size), reading)
     }
 
-    /// Sends what is ready, as far as the client takes it.
+    /// Sends the ready records while the stream is writable.
     func send() {
         while call.isWritable, let reading = ready.popFirst() {
             // The partition may have gone to another member meanwhile.
             guard case .ready(let piece) = reading.phase else { continue }
             enter(.idle, reading)
-            // With another epoch the client could not commit: the records are read again.
+            // The client could not commit records of an older member epoch, so they are read again.
             if piece.message.readableBytes == 0 || piece.epoch == epoch {
                 if piece.message.readableBytes > 0 {
                     call.send([piece.message], holding: piece.share)
@@ -366,7 +364,7 @@ final class MemberRecords: @unchecked Sendable {
                 reading.position = max(reading.position ?? 0, piece.next ?? 0)
                 reading.lastEpoch = piece.lastEpoch ?? reading.lastEpoch
             }
-            // Reading goes on in a later turn, so that one long log does not hold up the event loop.
+            // S17: yield before the next read, so that one long log does not starve the event loop.
             let bound = NIOLoopBound(reading, eventLoop: eventLoop)
             eventLoop.executeYielding { self.proceed(bound.value) }
         }

@@ -5,7 +5,7 @@ import Groups
 import HashTreeCollections
 import Metadata
 
-/// Between partitions as clients write them, by name or id, and as coordinators know them, by id.
+/// Converts between the topic names or ids of clients and the topic ids of coordinators.
 struct TopicNames {
     let image: MetadataImage
 
@@ -13,14 +13,13 @@ struct TopicNames {
         self.image = image
     }
 
-    /// - Parameter id: decides if it is not empty.
-    /// - Returns: `nil` if there is no such topic, or not any more.
+    /// Returns the id of an existing topic; a nonempty `id` takes precedence over `name`.
     func id(named name: String, id: String = "") -> TopicID? {
         guard !id.isEmpty else { return image.topicIDs[name] }
         return TopicID(id).flatMap { image.topics[$0]?.id }
     }
 
-    /// The partitions of the topics that there are.
+    /// Returns the partitions, without those of unknown topics.
     func partitions(_ wire: [WireTopicPartitions]) -> [TopicPartition] {
         wire.flatMap { topic -> [TopicPartition] in
             guard let id = id(named: topic.topic, id: topic.topicID) else { return [] }
@@ -28,7 +27,7 @@ struct TopicNames {
         }
     }
 
-    /// By topic; without those of topics that were deleted meanwhile.
+    /// Groups the partitions by topic, without those of deleted topics.
     func wire(_ partitions: [TopicPartition]) -> [WireTopicPartitions] {
         var topics: [WireTopicPartitions] = []
         var last: TopicID?
@@ -48,7 +47,7 @@ struct TopicNames {
 }
 
 extension WireGroupEvent {
-    /// What the coordinator says to a member; `nil` for its end, which is told by the stream's.
+    /// Converts a coordinator's event; `nil` for `ended`, which the end of the stream conveys.
     init?(_ event: MemberEvent, _ names: TopicNames) {
         self.init()
         switch event {
