@@ -11,22 +11,22 @@ import Testing
 @testable import KafkaServer
 @testable import NodeCore
 
-/// In which order requests of one connection take effect and are answered, and what ends it.
+/// The order of requests and responses on one connection, and what closes it.
 @Suite struct KafkaConnectionTests {
-    /// The calls that have begun.
+    /// The calls that have started.
     private final class Begun: @unchecked Sendable {
-        // Sendable: used on one loop only.
+        // Sendable: confined to one event loop.
         var produces: [KafkaCall<Kafka.Produce>] = []
         var heartbeats: [KafkaCall<Kafka.Heartbeat>] = []
         var cancelled = 0
         var evicted = 0
     }
 
-    /// Stands for the socket: how often the connection reads, and whether the client takes its answers.
+    /// A fake socket that counts reads, and can simulate a client that does not read its responses.
     private final class Reads: ChannelOutboundHandler {
         typealias OutboundIn = ByteBuffer
         var count = 0
-        /// What is written while the client takes nothing; `nil` while it does.
+        /// The pending writes while the client is not reading; `nil` while it is.
         var stuck: [EventLoopPromise<Void>]?
 
         func write(
@@ -95,7 +95,7 @@ import Testing
         for id in ids { try send(Kafka.Heartbeat.self, .init(), version: 4, id: id) }
     }
 
-    /// The correlation ids of the answers that were sent since the last look.
+    /// Returns the correlation ids of the responses sent since the last call.
     private func answered() throws -> [Int32] {
         var ids: [Int32] = []
         while let piece = try channel.readOutbound(as: ByteBuffer.self) {
@@ -113,7 +113,7 @@ import Testing
         begun.produces[0].respond(.init())
         #expect(try answered() == [1, 2, 3])
         begun.produces[0].respond(.init())
-        #expect(try answered() == [], "only the first answer counts")
+        #expect(try answered() == [], "only the first response counts")
         #expect(heldBytes == 0)
     }
 
@@ -173,7 +173,7 @@ import Testing
         ).response
         let others = KafkaAPITable.entries.map(\.key).filter { $0 != 18 }
         #expect(response.apiKeys.map(\.apiKey) == others + [18])
-        // From 0, or librdkafka compresses nothing.
+        // Advertised from version 0, or librdkafka disables compression.
         #expect(response.apiKeys.first == .init(apiKey: 0, minVersion: 0, maxVersion: 12))
         #expect(response.apiKeys.contains(.init(apiKey: 12, minVersion: 0, maxVersion: 4)))
         #expect(response.apiKeys.last == .init(apiKey: 18, minVersion: 0, maxVersion: 4))

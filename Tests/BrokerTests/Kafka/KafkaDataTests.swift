@@ -8,7 +8,7 @@ import Testing
 
 @testable import KafkaServer
 
-/// Records that are written and read in Kafka's protocol, at real replicas.
+/// Produces and fetches with the Kafka protocol, against real replicas.
 @Suite struct KafkaDataTests {
     private typealias Connection = KafkaTestClient.Connection
     private typealias FetchPartition = Kafka.Fetch.Request.Topic.Partition
@@ -73,7 +73,7 @@ import Testing
     ) async throws {
         try await ReplicaCluster.run(brokers: [1]) { cluster in
             let id = try cluster.createTopic("t", replicas: [1], partitions: 3)
-            // Until all its partitions are led.
+            // Wait until every partition has a leader.
             for partition in 0..<3 {
                 _ = try await cluster.produce(["0"], to: "t", partition: Int32(partition), at: 1)
             }
@@ -104,7 +104,7 @@ import Testing
         try await withTopic { client, id in
             let request = fetchRequest(id, from: [1, 1, 1], wait: 60_000)
             try await client.send(Kafka.Fetch.self, request, version: 17)
-            // Whoever waits is not in the way of others.
+            // A waiting fetch does not block other clients.
             let other = try await KafkaTestClient.with(port: client.port) { other in
                 try await produce(["late"], partition: 2, &other)
             }
@@ -176,7 +176,7 @@ import Testing
                 Kafka.Produce.self, produceRequest(["lost"], partition: 7, acks: 0), version: 9)
             do {
                 _ = try await client.receive(Kafka.Produce.self, version: 9)
-                Issue.record("it has an answer")
+                Issue.record("received an unexpected response")
             } catch is KafkaTestClient.Closed {}
         }
     }
@@ -260,7 +260,7 @@ import Testing
             var request = fetchRequest(id, from: [0], wait: 60_000)
             request.rackID = "r2"
             try await KafkaTestClient.with(port: try cluster.port(1)) { client in
-                // A leader names only followers that it has heard of lately.
+                // A leader suggests only followers that have fetched recently.
                 try await cluster.eventually("a replica is named") {
                     let response = try await client.ask(Kafka.Fetch.self, request)
                     let answer = try #require(response.topics.first?.partitions.first)

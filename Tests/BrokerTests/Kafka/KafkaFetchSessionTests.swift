@@ -8,7 +8,7 @@ import Testing
 
 @testable import KafkaServer
 
-/// Clients that name only the partitions which have changed (KIP-227), and partitions where nothing happens.
+/// Incremental fetch sessions (KIP-227), and idle partitions.
 @Suite struct KafkaFetchSessionTests {
     private typealias Connection = KafkaTestClient.Connection
     private typealias Response = Kafka.Fetch.Response
@@ -72,7 +72,7 @@ import Testing
                 Kafka.Fetch.self, request(id, [1: 1], session: session, epoch: 1), version: version)
             #expect(try values(second) == [:] && second.sessionID == session)
 
-            // It waits for any of them.
+            // The fetch waits for any of the partitions.
             try await client.send(
                 Kafka.Fetch.self, request(id, session: session, epoch: 2, wait: 60_000),
                 version: version)
@@ -80,7 +80,7 @@ import Testing
             let third = try await client.receive(Kafka.Fetch.self, version: version)
             #expect(try values(third) == [2: ["news"]])
 
-            // What is not taken is there again; what is forgotten isn't.
+            // Records are returned again if the offset has not advanced, unless the partition is forgotten.
             _ = try await cluster.produce(["more"], to: "t", partition: 0, at: 1)
             let fourth = try await client.ask(
                 Kafka.Fetch.self,
@@ -105,7 +105,7 @@ import Testing
             let next = try await client.ask(
                 Kafka.Fetch.self, request(id, session: first.sessionID, epoch: 1))
             #expect(next.error == nil && next.sessionID == first.sessionID)
-            // With its last partition a session ends.
+            // A session ends when its last partition is removed.
             let last = try await client.ask(
                 Kafka.Fetch.self,
                 request(id, session: first.sessionID, epoch: 2, wait: 60_000, forgotten: [0]))

@@ -6,7 +6,7 @@ import KafkaWire
 import NIOCore
 import Testing
 
-/// Members and offsets of groups in Kafka's protocol, at real coordinators.
+/// Group membership and offsets with the Kafka protocol, against real coordinators.
 @Suite(.timeLimit(.minutes(10))) struct KafkaGroupTests {
     private typealias Connection = KafkaTestClient.Connection
 
@@ -146,7 +146,7 @@ import Testing
                     try await Task.sleep(for: .milliseconds(5))
                 }
                 #expect(try await beat("g", first, &one) == .rebalanceInProgress)
-                // What was read before the join is committed, or it would be read twice.
+                // Offsets consumed before the rejoin can be committed, or the records would be read twice.
                 let (member, epoch) = (first.memberID, first.generationID)
                 #expect(
                     try await commit(5, in: "g", member: member, epoch: epoch, topic: topic, &one)
@@ -186,7 +186,7 @@ import Testing
             let joined = try await KafkaTestClient.with(port: client.port) { first in
                 let joined = try await join("g", instance: "pod-1", &first)
                 _ = try await sync("g", joined, assigning: [joined.memberID: [1]], &first)
-                // It hangs up while it waits.
+                // The client disconnects while its join waits.
                 try await first.send(
                     Kafka.JoinGroup.self, joinRequest("g", member: joined.memberID), version: 9)
                 return joined
@@ -196,7 +196,7 @@ import Testing
             }
             let again = try await join("g", member: joined.memberID, instance: "pod-1", &client)
             #expect(again.error == nil && again.memberID == joined.memberID)
-            // The same pod, started again.
+            // The same pod, restarted.
             let next = try await join("g", instance: "pod-1", version: 8, &client)
             #expect(next.error == nil && next.memberID != joined.memberID)
             let old = try await client.ask(
@@ -215,7 +215,7 @@ import Testing
             try await KafkaTestClient.with(port: try cluster.port(coordinator)) { client in
                 let joined = try await join("g", &client)
                 _ = try await sync("g", joined, assigning: [joined.memberID: [1]], &client)
-                // Followers that can't reach the leader do not come back into the ISR.
+                // Followers that cannot reach the leader do not rejoin the ISR.
                 for other in [1, 2, 3] as [NodeID] where other != coordinator {
                     try await cluster.cut(other, coordinator)
                 }
@@ -250,7 +250,7 @@ import Testing
                 for reading in Kafka.OffsetFetch.versions {
                     let found = try await fetch(["g"], id, version: reading, &client)
                     #expect(found == [[-1, offset]], "\(version) \(reading)")
-                    // A group that nobody has heard of is no error.
+                    // An unknown group is not an error.
                     #expect(try await fetch(["k"], id, version: reading, &client) == [[-1, -1]])
                 }
             }
@@ -346,7 +346,7 @@ import Testing
             let own = try #require(group.members.first { $0.memberID == "kafka" }?.assignment)
             #expect(own.topics.map(\.topicID) == [id] && own.topics.map(\.name) == ["t"])
             #expect(own.topics.first?.partitions == assigned.sorted())
-            // Tools that know only the older protocol see the same.
+            // Tools that know only the classic protocol see the same group.
             let old = try await client.ask(
                 Kafka.DescribeGroups.self, .init(groupIDs: ["g"]), version: 5)
             #expect(old.groups.first?.members.count == 2)

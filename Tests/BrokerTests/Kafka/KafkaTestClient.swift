@@ -3,7 +3,7 @@ import KafkaWire
 import NIOCore
 import NIOPosix
 
-/// A client that speaks Kafka's protocol, one request after the other.
+/// A minimal, sequential Kafka protocol client.
 enum KafkaTestClient {
     struct Closed: Error {}
 
@@ -26,9 +26,9 @@ enum KafkaTestClient {
         }
     }
 
-    /// What the broker sends.
+    /// The bytes that the broker sends.
     ///
-    /// `@unchecked Sendable`: a test asks for one piece after the other.
+    /// `@unchecked Sendable`: a test reads them sequentially.
     fileprivate struct Received: @unchecked Sendable {
         var iterator: NIOAsyncChannelInboundStream<ByteBuffer>.AsyncIterator
 
@@ -79,7 +79,7 @@ enum KafkaTestClient {
             }
         }
 
-        /// A whole answer, without its length, if there is one.
+        /// Returns the next complete response without its size prefix, if there is one.
         private mutating func nextFrame() -> ByteBuffer? {
             guard let length = rest.getInteger(at: rest.readerIndex, as: Int32.self),
                 rest.readableBytes >= 4 + Int(length)
