@@ -5,21 +5,21 @@ import Logging
 import Metadata
 import NIOCore
 
-/// What brokers tell of their load, and the partitions that move because of it.
+/// Load reports and automatic partition balancing.
 extension ActiveController {
-    /// After a look at the load the next one waits for so many times as long as that took.
+    /// The pause after planning, as a multiple of the time that planning took.
     private static let restFactor = 20
 
-    /// - Returns: whether the broker has to tell everything.
+    /// - Returns: whether the broker must send a full report.
     func takeLoad(_ report: LoadReport) throws(Failure) -> Bool {
         eventLoop.preconditionInEventLoop()
         guard let leadership else { throw notController() }
         return try leadership.state.takeLoad(report, now: SystemClock.now)
     }
 
-    /// Moves partitions where the load is uneven and nothing else is going on; called every second.
+    /// Reassigns partitions if the load is uneven and no change is pending; called every second.
     ///
-    /// What to move is worked out on another thread, as there may be very many partitions.
+    /// Planning runs on another thread, since there may be very many partitions.
     package func balanceLoad() {
         eventLoop.preconditionInEventLoop()
         guard let leadership, !leadership.isDeciding, !leadership.isBalancing, let log = log()
@@ -36,7 +36,7 @@ extension ActiveController {
             let plan = problem.solve()
             let duration = SystemClock.now - now
             eventLoop.execute { [self] in
-                // Another leadership knows nothing of this plan.
+                // The plan is void if the leadership has changed meanwhile.
                 guard let leadership = self.leadership, leadership.epoch == epoch else {
                     return
                 }
@@ -51,12 +51,12 @@ extension ActiveController {
         submit { state, now throws(Failure) in
             try state.begin(plan, now: now)
         } completion: { [logger] result in
-            // A plan that is refused is worked out again in a later round.
+            // A rejected plan is recomputed in a later round.
             guard case .success(let moves) = result, !moves.isEmpty else { return }
             let bytes = moves.reduce(0) { $0 + Double($1.bytes) * Double($1.added.count) }
             let names = moves.prefix(10).map { "\($0.topic)-\($0.partition)" }
             logger.info(
-                "partitions move to even out the load",
+                "reassigning partitions to balance the load",
                 metadata: [
                     "reason": "\(plan.reason.map { "\($0)" } ?? "")", "count": "\(moves.count)",
                     "bytes": "\(Int64(min(bytes, 1e18)))",
@@ -69,18 +69,18 @@ extension ActiveController {
     private func maintainInternalTopics(of leadership: Leadership, now: MonotonicTime) {
         if let result = leadership.state.repairInternalConfigs() {
             logger.warning(
-                "internal topics were not compacted, and are from now on",
+                "internal topics were not compacted; enabling compaction",
                 metadata: ["topics": "\(result.reply.joined(separator: ", "))"])
             propose(result)
         } else if let result = leadership.state.growInternalTopics(now: now) {
             logger.info(
-                "internal topics get more replicas",
+                "increasing the replication factor of internal topics",
                 metadata: ["partitions": "\(result.reply.count)"])
             propose(result)
         }
     }
 
-    /// For a decision that is made again if it gets lost.
+    /// Proposes a change without waiting for it; the periodic check repeats it if it is lost.
     private func propose(_ result: ControllerResult<some Sendable>) {
         submit { _, _ in
             result
@@ -91,7 +91,7 @@ extension ActiveController {
     private func giveUpMoves(of leadership: Leadership, now: MonotonicTime) {
         guard let result = leadership.state.giveUpMoves(now: now) else { return }
         logger.info(
-            "partitions stay where they were, as a broker that was to get them can't take them",
+            "cancelling automatic reassignments because a target broker cannot take the replicas",
             metadata: ["count": "\(result.reply.count { $0.refusal == nil })"])
         propose(result)
     }

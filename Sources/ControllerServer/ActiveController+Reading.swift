@@ -2,13 +2,12 @@ import Essentials
 import Metadata
 import NIOCore
 
-/// Reads of the metadata, which only a controller answers that still leads.
+/// Linearizable reads of the metadata.
 extension ActiveController {
-    /// Gives an image that holds at least everything that was committed when this was called.
+    /// Completes with an image that has everything committed before this call, or with `NOT_CONTROLLER`.
     ///
-    /// First a majority confirms that this node still leads, so that no record is missing that a later leader has
-    /// committed. Then the image catches up with what the quorum had committed. Fails with NOT_CONTROLLER on a node
-    /// that does not lead any more.
+    /// A majority first confirms that this node still leads, so no later leader can have committed more. The read then
+    /// waits until the image has caught up with the commit offset.
     func read(_ completion: @escaping (Result<MetadataImage, Failure>) -> Void) {
         eventLoop.preconditionInEventLoop()
         if let leadership, let refusal = overload(leadership) {
@@ -20,15 +19,15 @@ extension ActiveController {
         }
     }
 
-    /// Calls `complete` once this node is known to lead still, and `committed` holds what was
-    /// committed by then; with an error when it leads no more.
+    /// Calls `complete` once the leadership is confirmed and `committed` has caught up, or with an error if it has
+    /// ended.
     func confirm(_ complete: @escaping (Failure?) -> Void) {
         guard let leadership, let log = log() else { return complete(notController()) }
         leadership.lastRead += 1
         let id = leadership.lastRead
         leadership.unconfirmed[id] = complete
         log.read { [weak self] result in
-            // Nothing is left to answer when the leadership has ended meanwhile.
+            // The read has already failed if the leadership ended meanwhile.
             guard let self, let complete = leadership.unconfirmed.removeValue(forKey: id) else {
                 return
             }
@@ -41,7 +40,6 @@ extension ActiveController {
         }
     }
 
-    /// Ends the reads that waited for what is committed now.
     func completeReads() {
         guard let leadership, !leadership.reads.isEmpty else { return }
         let end = committed.nextOffset
@@ -50,7 +48,6 @@ extension ActiveController {
         for read in due { read.complete(nil) }
     }
 
-    /// Fails the reads that still wait when their leadership has ended.
     func endReads(of ended: Leadership) {
         let unconfirmed = ended.unconfirmed.sorted { $0.key < $1.key }
         let reads = ended.reads

@@ -4,7 +4,7 @@ import HashTreeCollections
 import Logging
 import Metadata
 
-/// Writes what has changed to the log that operators read.
+/// Logs committed changes for operators.
 extension ActiveController {
     func report(_ records: [MetadataRecord], before: MetadataImage) {
         for record in records {
@@ -24,7 +24,8 @@ extension ActiveController {
                         fenced ? "broker fenced" : "broker unfenced",
                         metadata: ["broker": "\(change.id)"])
                 } else if change.inControlledShutdown == true {
-                    logger.info("broker shuts down", metadata: ["broker": "\(change.id)"])
+                    logger.info(
+                        "broker is in controlled shutdown", metadata: ["broker": "\(change.id)"])
                 }
             case .topic(let id, let name, _, _):
                 let partitions = committed.topics[id]?.partitions.count ?? 0
@@ -40,11 +41,12 @@ extension ActiveController {
         }
     }
 
-    /// Writes a line for each of the first ten elections, and one that counts the others.
+    /// Logs every unclean election, the first ten other elections, and a count of the rest.
     func report(_ elections: [Election]) {
+        // C10: each unclean election is reported with the offset from which committed records are lost.
         for election in elections where election.kind == .unclean {
             logger.warning(
-                "unclean election: what was committed from the end of the new leader's log on is lost",
+                "unclean election: committed records beyond the new leader's log end offset are lost",
                 metadata: election.metadata.merging(election.lossMetadata) { old, _ in old })
         }
         let others = elections.filter { $0.kind != .unclean }
@@ -52,13 +54,13 @@ extension ActiveController {
         if let first = overdue.first {
             logger.warning(
                 """
-                leaders were elected after a crash although other eligible replicas have not told where their logs \
-                end (see eligible.leader.wait.ms); nothing is lost unless the leaders' disks were restored to an \
+                leaders were elected after a crash before all eligible replicas reported their log end offsets \
+                (see eligible.leader.wait.ms); no data is lost unless the leaders' disks were restored to an \
                 earlier state
                 """,
                 metadata: [
                     "count": "\(overdue.count)", "first": "\(first.topic)-\(first.partition)",
-                    "unheard": "\(first.choice?.unheard ?? [])",
+                    "unreported": "\(first.choice?.unheard ?? [])",
                 ])
         }
         for election in others.prefix(10) {
@@ -83,7 +85,7 @@ extension Election {
         let unheard = choice?.unheard.map(String.init).joined(separator: ",") ?? ""
         return [
             "lostFrom": "\(choice?.logEnd.map { "\($0.offset)" } ?? "unknown")",
-            "mayHaveHadMore": "\(unheard.isEmpty ? "none" : unheard)",
+            "unreported": "\(unheard.isEmpty ? "none" : unheard)",
         ]
     }
 }

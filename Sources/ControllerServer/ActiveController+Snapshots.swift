@@ -5,7 +5,7 @@ import NIOCore
 package import Quorum
 package import Raft
 
-/// The committed image as a snapshot, and back; and what the quorum says of its voters.
+/// Snapshots of the committed image, and changes of the voter set.
 extension ActiveController {
     package func votersChanged(_ voters: [Voter]) {
         // No broker may take a controller's id.
@@ -35,7 +35,7 @@ extension ActiveController {
         }
     }
 
-    /// Takes over a snapshot's image in place of all that was committed before.
+    /// Replaces the committed image with a snapshot's.
     private func install(_ image: MetadataImage, timestamp: Int64) {
         eventLoop.preconditionInEventLoop()
         invariant(!isActive, "an active controller loads a snapshot of offset \(image.nextOffset)")
@@ -45,7 +45,7 @@ extension ActiveController {
         onConfigs?(committed)
     }
 
-    /// The level that a new cluster's metadata starts at, as this controller was formatted.
+    /// The metadata level of a new cluster, from this controller's bootstrap records.
     var initialMetadataLevel: Int32 {
         for bytes in bootstrapRecords() {
             guard case .featureLevel(let name, let level)? = try? MetadataRecord(decoding: bytes),
@@ -59,15 +59,14 @@ extension ActiveController {
 }
 
 extension QuorumNode {
-    /// The levels of the metadata records that each replica of the log supports, as it says when it fetches from
-    /// this leader.
+    /// The metadata levels that each replica of the metadata log reported as supported in its fetches from this leader.
     package var heardLevels: HeardLevels {
         var heard = HeardLevels()
         let voters = voters
         for voter in voters { heard.voters[voter.id] = .some(metadataLevels(of: voter.key)) }
         let ids = Set(voters.map(\.id))
         for (replica, levels) in observerLevels where !ids.contains(replica.id) {
-            // Where several replicas have the same node id, these are the levels that all of them support.
+            // If several replicas share a node id, keep the levels that all of them support.
             heard.observers[replica.id] =
                 heard.observers[replica.id].map { known in
                     let lowest = max(known.lowerBound, levels.lowerBound)

@@ -6,33 +6,30 @@ package import Metadata
 package import NIOCore
 package import Quorum
 
-/// The metadata log, as far as decisions are written to it.
+/// The part of the quorum that the controller writes its changes to.
 package protocol ProposalLog: AnyObject {
-    /// Appends one atomic batch and returns its last offset; not yet committed.
+    /// Appends one atomic batch, not yet committed, and returns its last offset.
     func propose(_ records: [[UInt8]], epoch: LeaderEpoch) throws(QuorumError) -> Offset
     var logEndOffset: Offset { get }
-    /// Makes sure that this node still leads: a majority says so, asked after this call.
-    ///
-    /// Gives the end of what was committed by then. Fails once this node leads no more.
+    /// Completes with the commit offset once a majority, asked after this call, has confirmed that this node leads.
     func read(_ completion: @escaping (Result<Offset, QuorumError>) -> Void)
 }
 
 extension QuorumNode: ProposalLog {}
 
-/// Runs commands while this node is the active controller, and keeps the committed image always.
+/// Maintains the committed metadata image, and runs commands while this node is the active controller.
 ///
-/// States: *standby*, without a leadership; *active*, from `startedLeading` to `stoppedLeading`. A
-/// command sees the speculative image; its records are proposed at once, and its answer, a refusal
-/// too, waits until everything that it was decided on is committed. An answer that changes nothing
-/// also waits until a majority has confirmed that this node still leads. When the leadership ends,
-/// the speculation is dropped, and answers that still wait say so.
+/// States: *standby*; *active*, from `startedLeading` to `stoppedLeading`. A command sees the speculative image, and
+/// its records are proposed immediately. Its response, even an error, waits until everything that it was based on is
+/// committed. A response without records also waits until a majority confirms the leadership. When the leadership ends,
+/// the speculative state is dropped and pending responses fail.
 package final class ActiveController: QuorumListener, @unchecked Sendable {
-    // Sendable: all state is touched on `eventLoop` only.
+    // Sendable: all state is confined to `eventLoop`.
 
-    /// An answer that waits for the log to be committed up to `end`.
+    /// A response that waits until the log is committed up to `end`.
     fileprivate struct Pending {
         let end: Offset
-        /// Records were proposed for this answer, and may still be committed if the leadership ends first.
+        /// Whether records were proposed, which may still commit after the leadership ends.
         let hasRecords: Bool
         let complete: (Failure?) -> Void
     }
@@ -41,14 +38,13 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         let epoch: LeaderEpoch
         var state: ControllerState
         fileprivate var pending: [Pending] = []
-        /// Answers that wait for the confirmation that this node still leads.
+        /// Reads that wait for confirmation of the leadership.
         var unconfirmed: [UInt64: (Failure?) -> Void] = [:]
         var lastRead: UInt64 = 0
-        /// Confirmed answers that wait until the image has what was committed when they were asked.
+        /// Confirmed reads that wait until the image reaches their offset.
         var reads: [(offset: Offset, complete: (Failure?) -> Void)] = []
-        /// It is being worked out which partitions should move.
+        /// Whether a balancing plan is being computed.
         var isBalancing = false
-        /// When that may be looked at again.
         var nextBalance = MonotonicTime.zero
 
         init(epoch: LeaderEpoch, state: ControllerState) {
@@ -56,47 +52,44 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
             self.state = state
         }
 
-        /// Whether decisions wait to be committed.
         var isDeciding: Bool { !pending.isEmpty }
     }
 
-    /// Answers that may wait at one time.
+    /// The limit on pending responses and reads.
     private static let maxPending = 20_000
 
     let eventLoop: any EventLoop
     private let local: NodeID
-    /// While this node leads, the state of its leadership has a copy that must be changed too.
+    /// While this node leads, the leadership's state has a copy that must be updated too.
     var options: ControllerOptions
     let logger: Logger
     let log: () -> (any ProposalLog)?
     private let leaderAddress: () -> String?
-    /// The image of everything committed.
     package var committed = MetadataImage()
-    /// When the last batch of it was appended, in milliseconds since 1970.
+    /// The append time of the last committed batch, in milliseconds since 1970.
     var committedTimestamp: Int64 = -1
-    /// For those who look at the log, whose records name topics by their ids.
+    /// For the timeline, since records name topics by id.
     private(set) var deletedNames = DeletedTopicNames()
     private(set) var leadership: Leadership?
-    /// A committed record could not be applied: `committed` stays what it was before.
+    /// Whether a committed record could not be applied; `committed` then no longer changes.
     private(set) var hasFailed = false
 
-    /// The first records of a new cluster, as this controller was formatted.
+    /// The first records of a new cluster, written when this controller was formatted.
     package var bootstrapRecords: () -> [[UInt8]] = { [] }
 
-    /// Called when this node has become the active controller.
     package var onActive: (() -> Void)?
-    /// Called when another leader of the quorum is known, or none.
+    /// Called when the known quorum leader changes, also to none.
     package var onLeaderChange: (() -> Void)?
-    /// Called with the leaders of partitions that this controller has elected.
+    /// Called with committed partition leader elections.
     package var onElections: (([Election]) -> Void)?
-    /// Called with the committed image when configs in it may have changed.
+    /// Called with the committed image when its configs may have changed.
     package var onConfigs: ((MetadataImage) -> Void)?
-    /// Called when a committed record can't be applied: to go on would mean a wrong image.
+    /// Called when this controller must stop, because continuing would give a wrong image.
     package var onFailure: ((any Error) -> Void)?
 
     /// - Parameters:
-    ///   - log: the quorum, once there is one.
-    ///   - leaderAddress: how to reach the quorum's leader, in words; `nil` when it is not known.
+    ///   - log: the quorum, once it exists.
+    ///   - leaderAddress: the quorum leader's id and address for error messages, if known.
     package init(
         local: NodeID, options: ControllerOptions, eventLoop: any EventLoop, logger: Logger,
         log: @escaping () -> (any ProposalLog)?, leaderAddress: @escaping () -> String?
@@ -111,18 +104,18 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
 
     package var isActive: Bool { leadership != nil }
 
-    /// The refusal of a node that is not the active controller; it names the one that is.
+    /// Returns the `NOT_CONTROLLER` error, which names the active controller if it is known.
     func notController() -> Failure {
         Failure(
             .notController,
-            "controller \(local) is not the active one; "
-                + (leaderAddress().map { "send this to \($0)" }
-                    ?? "an election is under way, try again in a moment"))
+            "controller \(local) is not the active controller; "
+                + (leaderAddress().map { "send the request to \($0)" }
+                    ?? "an election is in progress, retry shortly"))
     }
 
     // MARK: Commands
 
-    /// Decides, proposes, and answers after the commit.
+    /// Runs a command, proposes its records, and completes once they are committed.
     func submit<Reply: Sendable>(
         _ command: (inout ControllerState, MonotonicTime) throws(Failure) ->
             ControllerResult<Reply>,
@@ -137,7 +130,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         do throws(Failure) {
             let result = try command(&leadership.state, SystemClock.now)
             guard result.isEmpty else { return perform(result, completion: completion) }
-            // Another controller may lead by now, whose image gives another answer.
+            // Without records, no commit proves that this node still leads; a newer leader might respond differently.
             perform(result) { [weak self] answer in
                 guard let self, case .success = answer else { return completion(answer) }
                 confirm { completion($0.map { .failure($0) } ?? answer) }
@@ -150,19 +143,19 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         }
     }
 
-    /// The refusal when too much waits already.
+    /// Returns an error if too many requests are pending.
     func overload(_ leadership: Leadership) -> Failure? {
         let count = leadership.pending.count + leadership.unconfirmed.count + leadership.reads.count
         guard count >= Self.maxPending else { return nil }
         return Failure(
             status: .resourceExhausted, code: .throttlingQuotaExceeded,
-            "\(count) calls wait for the quorum; try again later")
+            "\(count) requests are waiting for the metadata quorum; try again later")
     }
 
     /// Renews a broker's session.
     ///
-    /// Brokers that are alive must not be lost because much waits to be committed: the limit on that
-    /// is for others, and an answer that tells what is committed already does not wait.
+    /// A commit backlog must not fence live brokers, so heartbeats are exempt from `maxPending`, and a response that
+    /// only reflects committed state is sent immediately.
     func heartbeat(
         _ request: HeartbeatRequest,
         completion: @escaping (Result<HeartbeatReply, Failure>) -> Void
@@ -186,7 +179,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         }
     }
 
-    /// A refusal may rest on changes that are not committed yet, and waits for them too.
+    /// R23: an error may be based on uncommitted changes, so it waits for them too.
     private func refuse<Reply: Sendable>(
         _ error: Failure, completion: @escaping (Result<Reply, Failure>) -> Void
     ) {
@@ -210,19 +203,20 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
                 leadership.state.adopt(result)
                 invariant(
                     leadership.state.image.nextOffset == last.map { $0 + 1 },
-                    "decided for an end at \(leadership.state.image.nextOffset), appended to "
-                        + "\(last.map(String.init) ?? "nothing")")
+                    "the speculative image ends at \(leadership.state.image.nextOffset), but the last appended offset is "
+                        + "\(last.map(String.init) ?? "none")")
             } catch {
                 if let last {
                     if case .batchTooLarge = error {
                         invariant(false, "a batch after offset \(last) is too large: \(error)")
                     }
-                    // The leadership ends. The part of the decision that is in the log may still be committed.
-                    logger.debug("part of a decision is lost", metadata: ["after": "\(last)"])
+                    // The leadership is ending. The batches already appended may still be committed.
+                    logger.debug(
+                        "metadata change was only partly appended", metadata: ["after": "\(last)"])
                     return completion(.failure(interrupted(hasRecords: true)))
                 }
                 if case .batchTooLarge = error {
-                    logger.error("a change is too large", metadata: ["error": "\(error)"])
+                    logger.error("metadata change is too large", metadata: ["error": "\(error)"])
                     return completion(.failure(Failure(.recordListTooLarge, "\(error)")))
                 }
                 logger.debug("proposal refused", metadata: ["error": "\(error)"])
@@ -237,7 +231,9 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         }
     }
 
-    /// Calls `complete` once all that the present speculation rests on is committed.
+    /// Calls `complete` once all records behind the speculative image are committed.
+    ///
+    /// R23: commit before effect. Command results wait here, so nothing uncommitted leaves the controller.
     private func wait(hasRecords: Bool, _ complete: @escaping (Failure?) -> Void) {
         // The leadership may have ended while its last record was being appended.
         guard let leadership else { return complete(interrupted(hasRecords: hasRecords)) }
@@ -250,9 +246,9 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         }
     }
 
-    // MARK: Time
+    // MARK: Timers
 
-    /// Fences brokers whose sessions are over; at least every `longestCheckGap` of the options.
+    /// Fences brokers whose sessions have expired; call it at least every `options.longestCheckGap`.
     package func checkSessions() {
         eventLoop.preconditionInEventLoop()
         guard let leadership, let log = log() else { return }
@@ -260,13 +256,12 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         while let result = leadership.state.expireSessions(now: SystemClock.now) {
             var isProposed = true
             perform(result) { if case .failure = $0 { isProposed = false } }
-            // Most likely the leadership is about to end, and the quorum will call `stoppedLeading`.
+            // A failed proposal most likely means that the quorum is about to call `stoppedLeading`.
             guard isProposed, self.leadership === leadership else { return }
         }
     }
 
-    /// Takes leaderships from unreachable brokers, or else gives some back to preferred replicas, when nothing else is
-    /// going on.
+    /// Moves leaderships off unreachable brokers, or else back to preferred replicas, unless a change is pending.
     package func balanceLeaders(limit: Int) {
         eventLoop.preconditionInEventLoop()
         guard let leadership, !leadership.isDeciding, let log = log() else { return }
@@ -278,7 +273,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         if !result.isEmpty { perform(result) { _ in } }
     }
 
-    /// Elects leaders where no replica certainly has all committed records, by comparing their logs.
+    /// Elects leaders by comparing logs, where no replica is certain to have all committed records.
     package func electByLogs() {
         eventLoop.preconditionInEventLoop()
         guard let leadership, let log = log() else { return }
@@ -306,7 +301,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         var records: [MetadataRecord] = []
         var hasConfigs = false
         let before = committed
-        // A batch counts as a whole or not at all.
+        // R22: the batch is applied to a copy, so the image never shows part of one.
         var image = committed
         do {
             for bytes in batch.records {
@@ -321,7 +316,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
             }
         } catch {
             logger.critical(
-                "a committed metadata record can't be applied; this controller stops",
+                "cannot apply a committed metadata record; stopping this controller",
                 metadata: ["offset": "\(offset)", "error": "\(error)"])
             hasFailed = true
             if let leadership { stoppedLeading(epoch: leadership.epoch) }
@@ -342,10 +337,10 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
 
     package func leaderChanged(_ leader: NodeID?, epoch: LeaderEpoch) { onLeaderChange?() }
 
-    /// Stops this controller if the cluster is at a metadata level below the supported ones.
+    /// Stops this controller if the cluster's metadata level is below the supported range.
     ///
-    /// Only a new leader may check this: it has applied the whole committed log. A follower's image may still be from before
-    /// the level was raised, and its own high watermark does not show that.
+    /// Only a new leader can check this, having applied the whole committed log. A follower's image may predate the
+    /// upgrade, and its high watermark does not reveal that.
     private func checkMetadataLevel() {
         let (level, lowest) = (committed.featureLevel, MetadataFeatures.supported.lowerBound)
         guard !hasFailed, level > 0, level < lowest else { return }
@@ -362,8 +357,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     package func startedLeading(epoch: LeaderEpoch) {
         eventLoop.preconditionInEventLoop()
         checkMetadataLevel()
-        // This node is about to stop. Until then no controller is active, which is better than one that acts on a wrong
-        // image.
+        // This node is about to stop. No active controller is better than one that acts on a wrong image.
         guard !hasFailed else { return }
         logger.info(
             "now the active controller",
@@ -387,6 +381,7 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
     package func stoppedLeading(epoch: LeaderEpoch) {
         eventLoop.preconditionInEventLoop()
         guard let ended = leadership else { return }
+        // R23: dropping the leadership discards all speculative state.
         leadership = nil
         logger.info("no longer the active controller", metadata: ["epoch": "\(epoch)"])
         for pending in ended.pending {
@@ -395,12 +390,12 @@ package final class ActiveController: QuorumListener, @unchecked Sendable {
         endReads(of: ended)
     }
 
-    /// The answer to a command whose leadership ended before its records were known to be committed.
+    /// Returns the error for a command whose leadership ended before its records were known to be committed.
     private func interrupted(hasRecords: Bool) -> Failure {
         guard hasRecords else { return notController() }
         return Failure(
             .requestTimedOut,
             "controller \(local) lost the leadership before it knew whether the change was "
-                + "committed; look whether it took effect before trying again")
+                + "committed; check whether it took effect before retrying")
     }
 }

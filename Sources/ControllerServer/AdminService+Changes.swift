@@ -4,23 +4,23 @@ import NIOCore
 import NodeCore
 import Quorum
 
-/// Some changes of the cluster, the newest first.
+/// A page of cluster changes, newest first.
 struct ChangesPage: Sendable {
     var changes: [ClusterChange]
-    /// Older changes lie below this offset; `nil` if the log has none.
+    /// The offset below which there are older changes, if any.
     var nextBefore: Offset?
 }
 
-/// What has changed lately, from the end of the metadata log.
+/// Recent cluster changes, read from the end of the metadata log.
 extension AdminService {
     private static let defaultChanges = 50
     private static let maxChanges = 1_000
-    /// So many records are read in one turn of the control loop, as for a dump; they are decoded elsewhere.
+    /// Records read per iteration of the control loop; they are decoded on another thread.
     private static let recordsAtOnce = 500
-    /// One call reads no further back after so many records.
+    /// The limit on records that one call scans.
     private static let maxRecordsOfChanges: Int64 = 30_000
 
-    /// - Parameter maxChanges: 0 leaves it to this controller.
+    /// - Parameter maxChanges: 0 for the default.
     func describeChanges(before: Offset, maxChanges: Int, _ call: ServiceCall<ChangesPage>) {
         let limit = maxChanges > 0 ? min(maxChanges, Self.maxChanges) : Self.defaultChanges
         controller.read { [self] result in
@@ -34,7 +34,7 @@ extension AdminService {
                 }
                 inTurn(call) { () async throws(Failure) in
                     let page = try await self.fill(timeline, from: offsets, limit: limit)
-                    // A page that was cut short for nobody must not be kept for others.
+                    // A cancelled scan is incomplete, and must not be cached.
                     guard !Task.isCancelled else { return page }
                     self.controller.eventLoop.execute { self.lastChanges = (offsets, limit, page) }
                     return page
@@ -50,7 +50,7 @@ extension AdminService {
     ) async throws(Failure) -> ChangesPage {
         var timeline = timeline
         var end = offsets.upperBound
-        // One change more than is asked for shows that the last of the others is complete.
+        // One change beyond the limit proves that the last returned one is complete.
         while end > offsets.lowerBound, timeline.count <= limit,
             offsets.upperBound - end < Self.maxRecordsOfChanges, !Task.isCancelled
         {

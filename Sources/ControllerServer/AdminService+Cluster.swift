@@ -5,9 +5,8 @@ import NodeCore
 import Quorum
 import Raft
 
-/// Nodes: who there is, and who is forgotten.
 extension AdminService {
-    /// Tells only what is committed, never what this controller has merely decided.
+    /// Describes the committed state, never the speculative one.
     func describeCluster(_ call: ServiceCall<ClusterMembers>) {
         read(call) { [clusterID, local, quorum] image in
             ClusterMembers(
@@ -15,7 +14,7 @@ extension AdminService {
         }
     }
 
-    /// What this controller knows itself, active or not.
+    /// Describes this controller's local state, whether or not it is active.
     func describeNode() -> NodeDescription {
         NodeDescription(
             clusterID: clusterID, id: local, quorum: quorum.view(), image: controller.committed,
@@ -29,11 +28,10 @@ extension AdminService {
     }
 }
 
-/// The nodes of a cluster as its active controller knows them.
 struct ClusterMembers: Sendable {
     var clusterID: String
     var activeController: NodeID
     var voters: [Voter]
-    /// Has the brokers.
+    /// The source of the broker list.
     var image: MetadataImage
 }

@@ -5,11 +5,10 @@ import Identity
 import Metadata
 import NodeCore
 
-/// Feature levels.
 extension AdminService {
     func describeFeatures(_ call: ServiceCall<[FeatureDescription]>) {
         read(call) { [controller, quorum] image throws(Failure) in
-            // Which levels a node supports is not in the log: nodes tell the active controller only.
+            // Supported levels are not in the log; nodes report them only to the active controller.
             guard let state = controller.leadership?.state else { throw controller.notController() }
             return state.describeFeatures(heard: quorum.heardLevels).map { feature in
                 var feature = feature

@@ -3,13 +3,10 @@ import Essentials
 import Metadata
 import NodeCore
 
-/// How busy brokers and partitions are.
 extension AdminService {
     private static let maxPartitions = 10_000
 
-    /// - Parameters:
-    ///   - partitions: how many to name, the busiest first.
-    ///   - topics: only partitions of these; of all if empty.
+    /// Describes the load of all brokers, and of the `partitions` busiest partitions of `topics` (all topics if empty).
     func describeLoad(
         partitions: Int, topics: Set<String>, _ call: ServiceCall<LoadDescription>
     ) {
@@ -22,7 +19,7 @@ extension AdminService {
                 let now = SystemClock.now
                 let load = state.balance.load
                 let balancing = state.balanceSentence(now: now)
-                // Elsewhere, as there may be very many partitions.
+                // Off the control loop, since there may be very many partitions.
                 Task.detached {
                     call.succeed(
                         LoadDescription(
@@ -37,7 +34,7 @@ extension AdminService {
         }
     }
 
-    /// Answers with the moves that would give every replica of these brokers to others.
+    /// Plans the reassignments that would move every replica off these brokers.
     func planDrain(of brokers: Set<NodeID>, _ call: ServiceCall<[ReassignmentPlanner.Move]>) {
         controller.read { [self] result in
             do throws(Failure) {

@@ -3,13 +3,12 @@ import Metadata
 import NodeCore
 import Quorum
 
-/// A look at the metadata itself: the image as a tree, the log record by record.
+/// Metadata inspection: the image as a tree, and the log record by record.
 extension AdminService {
-    /// Records in one answer, at most and if the caller does not say.
     private static let maxDumpedRecords = 10_000
     private static let defaultDumpedRecords = 1_000
 
-    /// Answers with what the image holds at `path`, which begins with a slash.
+    /// Responds with the node of the metadata tree at the absolute `path`.
     func showMetadata(at path: String, _ call: ServiceCall<MetadataExcerpt>) {
         read(call) { image throws(Failure) in
             do throws(MetadataPathError) {
@@ -22,11 +21,7 @@ extension AdminService {
         }
     }
 
-    /// Answers with a part of the log.
-    ///
-    /// - Parameters:
-    ///   - offset: the first record; `nil` for the start of the log.
-    ///   - maxRecords: 0 leaves it to this controller.
+    /// Responds with log records from `offset`, or from the log start; `maxRecords` is 0 for the default.
     func dumpMetadata(
         from offset: Offset?, maxRecords: Int, _ call: ServiceCall<QuorumLogPage>
     ) {
@@ -35,7 +30,7 @@ extension AdminService {
         read(call) { [self] _ throws(Failure) in try readPage(from: offset, maxRecords: count) }
     }
 
-    /// Reads committed records; on the control loop.
+    /// Reads committed records, on the control loop.
     func readPage(from offset: Offset?, maxRecords: Int) throws(Failure) -> QuorumLogPage {
         do throws(QuorumError) {
             return try quorum.readLog(from: offset, maxRecords: maxRecords)
@@ -45,10 +40,9 @@ extension AdminService {
     }
 }
 
-/// One place in the tree of the metadata.
 struct MetadataExcerpt: Sendable {
     var path: String
     var node: MetadataNode
-    /// The end, exclusive, of the records that the tree is made of.
+    /// The exclusive end offset of the image.
     var offset: Offset
 }

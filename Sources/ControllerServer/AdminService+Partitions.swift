@@ -2,7 +2,6 @@ import Controller
 import Essentials
 import NodeCore
 
-/// Where partitions are, and who leads them.
 extension AdminService {
     func reassign(
         _ wishes: [ReassignmentRequest], validateOnly: Bool,

@@ -7,12 +7,11 @@ import NodeCore
 package import Quorum
 package import Raft
 
-/// The quorum, as far as an operator asks of it.
+/// The quorum operations that operators use.
 package protocol QuorumControl: AnyObject {
-    /// Who votes at present.
     var voters: [Voter] { get }
     func describe() -> QuorumDescription
-    /// What this node knows itself, leader or not.
+    /// Returns this node's local view, whether or not it leads.
     func view() -> QuorumView
     /// Findings about this controller and, on the leader, about the voter set.
     var problems: [HealthFinding] { get }
@@ -27,27 +26,25 @@ package protocol QuorumControl: AnyObject {
     func transferLeadership(
         to successor: NodeID?, deadline: NIODeadline,
         completion: @escaping (Result<(leader: NodeID, epoch: LeaderEpoch), QuorumError>) -> Void)
-    /// Which levels of the metadata records the nodes said they support.
+    /// The metadata levels that nodes have reported as supported.
     var heardLevels: HeardLevels { get }
     func readLog(from offset: Offset?, maxRecords: Int) throws(QuorumError) -> QuorumLogPage
 }
 
 extension QuorumNode: QuorumControl {}
 
-/// The quorum and its voters.
 extension AdminService {
-    /// How long a change may take for a caller that sets no limit.
     private static let patience = TimeAmount.seconds(30)
-    /// How long before its deadline a caller is told why the change did not happen.
+    /// A change gives up this long before the call's deadline, so that the caller gets the reason and not a timeout.
     private static let headStart = TimeAmount.milliseconds(200)
 
     func describeQuorum(_ call: ServiceCall<QuorumDescription>) {
         read(call) { [quorum] _ in quorum.describe() }
     }
 
-    /// Makes a controller that observes the log a voter; answers with all voters.
+    /// Promotes an observing controller to a voter, and responds with the voter set.
     ///
-    /// - Parameter directory: the id of its metadata log directory; `nil` if only one replica has this id.
+    /// - Parameter directory: the id of its metadata log directory; may be `nil` if only one replica has this node id.
     func addVoter(
         _ id: NodeID, directory: DirectoryID?, host: String, port: Int, options: VoterChangeOptions,
         _ call: ServiceCall<[Voter]>
@@ -59,7 +56,7 @@ extension AdminService {
         ) { [self] in complete(call, $0) }
     }
 
-    /// Whether the controller may vote, by what is decided so far.
+    /// Checks the new voter against the speculative image.
     private func checkNewVoter(
         _ id: NodeID, _ levels: ClosedRange<Int32>?
     ) throws(QuorumError) {
@@ -67,21 +64,19 @@ extension AdminService {
         if let broker = image.brokers[id] {
             throw .refused(
                 .invalidRequest,
-                "node.id \(id) is that of the broker at \(broker.host):\(broker.port); give the "
-                    + "controller one of its own")
+                "node.id \(id) belongs to the broker at \(broker.host):\(broker.port); give the "
+                    + "controller a unique id")
         }
-        // A controller that has not told its levels has not been heard, which the quorum refuses by itself.
+        // Unknown levels mean that the controller has never fetched, which the quorum itself rejects.
         if let levels, image.featureLevel > levels.upperBound {
             throw .refused(
                 .unsupportedVersion,
                 "the cluster's metadata is at level \(image.featureLevel), and controller \(id) "
-                    + "understands \(levels.upperBound) at most; upgrade it")
+                    + "supports at most \(levels.upperBound); upgrade it")
         }
     }
 
-    /// Makes a voter an observer; answers with the voters that remain.
-    ///
-    /// - Parameter directory: if it is given, only a voter with this directory is removed.
+    /// Demotes a voter to an observer, if it has `directory` or that is `nil`, and responds with the remaining voters.
     func removeVoter(
         _ id: NodeID, directory: DirectoryID?, options: VoterChangeOptions,
         _ call: ServiceCall<[Voter]>
@@ -93,12 +88,12 @@ extension AdminService {
         }
     }
 
-    /// Hands the leadership to another voter, or to the best one; answers with whoever leads then.
+    /// Transfers the leadership to `successor`, or to the best voter, and responds with the new leader.
     func transferLeadership(
         to successor: NodeID?, _ call: ServiceCall<(leader: NodeID, epoch: LeaderEpoch)>
     ) {
         if successor == local, let epoch = controller.leadership?.epoch {
-            // There is nothing to do if this node leads indeed, which the read makes sure of.
+            // Nothing to do if this node still leads, which the read confirms.
             return read(call) { [local] _ in (local, epoch) }
         }
         quorum.transferLeadership(to: successor, deadline: deadline(of: call)) {

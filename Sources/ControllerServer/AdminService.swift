@@ -5,25 +5,21 @@ package import Essentials
 import Metadata
 package import NodeCore
 
-/// What operators ask of the cluster, and only the active controller can answer.
+/// The administrative operations that only the active controller serves.
 ///
-/// Every controller has this service, and any node takes its calls: `AdminDoor` decodes them, passes them on to
-/// the active controller where this node is not it, and encodes the answers. A new method is a function here and an
-/// entry there.
-///
-/// `@unchecked Sendable`: used on the control loop only, where the server's connections live too.
+/// `AdminHandler` decodes, forwards and encodes their calls; a new method needs a function here and an entry there.
+/// `@unchecked Sendable`: confined to the control loop, which also runs the server's connections.
 package final class AdminService: @unchecked Sendable {
     let clusterID: String
     let local: NodeID
     let controller: ActiveController
     let quorum: any QuorumControl
     private let authorizer: Authorizer
-    /// Findings about this process that are not about the quorum.
+    /// Health findings about this process, other than the quorum's.
     package var processProblems: () -> [String] = { [] }
     package var limitRefusals: LimitRefusals?
-    /// The last answer of `describeChanges`, for which consoles ask again and again; committed records never change.
+    /// The last response of `describeChanges`, which consoles poll; committed records never change.
     var lastChanges: (offsets: Range<Offset>, limit: Int, page: ChangesPage)?
-    /// The last work that `inTurn` was given.
     private var lastWork: Task<Void, Never>?
 
     package init(
@@ -37,7 +33,7 @@ package final class AdminService: @unchecked Sendable {
         self.quorum = quorum
     }
 
-    /// Checks a request, whether this controller serves it or forwards it.
+    /// Authorizes a request, whether this controller serves or forwards it.
     func authorize(request: any AdminRequest, of caller: Caller) throws(Failure) {
         try authorizer.require(request: request, of: caller)
     }
@@ -49,12 +45,9 @@ package final class AdminService: @unchecked Sendable {
 
     var isActive: Bool { controller.isActive }
 
-    /// The refusal of a controller that is not the active one; it names the one that is.
     func notController() -> Failure { controller.notController() }
 
-    /// Answers with what `command` decides, once it is committed.
-    ///
-    /// - Parameter validateOnly: the caller only wants to know whether it would be done.
+    /// Runs `command` and responds once its records are committed; with `validateOnly` it writes nothing.
     func decide<Answer>(
         _ call: ServiceCall<Answer>, validateOnly: Bool = false,
         _ command: (inout ControllerState, MonotonicTime) throws(Failure) ->
@@ -68,7 +61,7 @@ package final class AdminService: @unchecked Sendable {
         }
     }
 
-    /// Answers with what `body` makes of the committed image, which no deposed controller does.
+    /// Responds with the result of `body` on a linearizable read of the committed image.
     func read<Answer>(
         _ call: ServiceCall<Answer>,
         _ body: @escaping (MetadataImage) throws(Failure) -> Answer
@@ -78,9 +71,10 @@ package final class AdminService: @unchecked Sendable {
         }
     }
 
-    /// Answers with what `work` makes off the control loop, after all earlier work, and not for a call that is over.
+    /// Runs `work` off the control loop after all earlier work, unless the call has ended, and responds with its
+    /// result.
     ///
-    /// So any number of callers keep one thread busy at most.
+    /// Any number of callers therefore occupy at most one thread.
     func inTurn<Answer>(
         _ call: ServiceCall<Answer>, _ work: @escaping @Sendable () async throws(Failure) -> Answer
     ) {
@@ -100,7 +94,7 @@ package final class AdminService: @unchecked Sendable {
 
     // MARK: Topics
 
-    /// Answers with the topic; if it is only validated, its id is zero, since none is created.
+    /// Creates a topic; with `validateOnly`, the id in the response is zero.
     func createTopic(
         _ topic: NewTopic, validateOnly: Bool, _ call: ServiceCall<CreatedTopic>
     ) {
@@ -141,7 +135,7 @@ package final class AdminService: @unchecked Sendable {
         decide(call) { state, _ throws(Failure) in try state.deleteTopic(named: name, id: id) }
     }
 
-    /// Makes a topic again from the logs that brokers have set aside.
+    /// Recreates a topic from the stray logs on brokers.
     func restoreTopic(
         _ topic: LostTopic, validateOnly: Bool, _ call: ServiceCall<RestoredTopic>
     ) {
@@ -160,12 +154,13 @@ package final class AdminService: @unchecked Sendable {
     ) {
         decide(call, validateOnly: validateOnly) { state, _ throws(Failure) in
             let result = try state.alterConfigs(of: resource, alterations)
+            // C19: unless forced, a config change must not take a writable partition below min ISR.
             if !isForced { try state.checkPartitionsStayWritable(after: result) }
             return result
         }
     }
 
-    /// - Parameter names: only these; all if empty.
+    /// - Parameter names: the configs to describe; all if empty.
     func describeConfigs(
         of resource: ConfigResource, names: [String], _ call: ServiceCall<[ConfigEntry]>
     ) {

@@ -6,35 +6,28 @@ import Metadata
 package import NIOCore
 package import NodeCore
 
-/// The connection over which a broker speaks to this controller.
-///
-/// Used on the control loop only.
+/// A broker's connection to this controller; used on the control loop only.
 protocol BrokerConnection {
-    /// Tells connections apart, for as long as they last.
+    /// Unique among open connections.
     var connectionID: ObjectIdentifier { get }
-    /// The broker does not wait for an answer any more.
+    /// Whether the broker has stopped waiting for the response.
     var isClosed: Bool { get }
-    /// Calls `body` when the connection has ended, or in a later turn of the loop if it has already.
+    /// Calls `body` when the connection closes, or in a later loop iteration if it is already closed.
     func whenConnectionEnds(_ body: @escaping @Sendable () -> Void)
 }
 
-/// Notices that a broker's process is gone, by the connection over which it spoke.
+/// Detects a dead broker process before its session expires, by probing its port when its connection closes.
 ///
-/// When that connection ends, the broker's own port is asked. "Connection refused" means that
-/// nothing listens there any more: it is fenced now. Anything else may be a lost connection or a
-/// busy machine, and is left to the session timeout. Fencing a broker that is alive after all costs
-/// a move of leaders, no more, so it is limited to one a second for each broker.
-///
-/// `@unchecked Sendable`: all state is touched on the control loop only.
+/// "Connection refused" fences the broker immediately. Any other result may be a network fault or a busy machine, and
+/// is left to the session timeout. Fencing a live broker only costs leader moves, and is limited to once per second per
+/// broker. `@unchecked Sendable`: all state is confined to the control loop.
 package final class BrokerWatch: @unchecked Sendable {
     private struct Connection {
         var id: ObjectIdentifier
         var epoch: BrokerEpoch
     }
 
-    /// The pauses before each question to a broker's port after its connection broke.
-    ///
-    /// A process that is dying may still accept connections at first, mostly for a few milliseconds.
+    /// The delay before each probe; a dying process may still accept connections, usually for a few milliseconds.
     private static let probeDelays: [TimeAmount] = [0, 2, 5, 10, 20, 50, 100, 300].map {
         .milliseconds($0)
     }
@@ -48,7 +41,7 @@ package final class BrokerWatch: @unchecked Sendable {
     private var lastFenced: [NodeID: MonotonicTime] = [:]
     private var isStopped = false
 
-    /// - Parameter probePort: called and answered on `eventLoop`.
+    /// - Parameter probePort: runs and completes on `eventLoop`.
     package init(
         controller: ActiveController, eventLoop: any EventLoop, logger: Logger,
         probePort: @escaping PortProbe
@@ -59,7 +52,7 @@ package final class BrokerWatch: @unchecked Sendable {
         self.logger = logger
     }
 
-    /// The broker spoke over this connection.
+    /// Watches the connection on which the broker has just registered or sent a heartbeat.
     func heard(_ broker: NodeID, epoch: BrokerEpoch, over link: any BrokerConnection) {
         eventLoop.preconditionInEventLoop()
         guard !isStopped, !link.isClosed else { return }
@@ -71,9 +64,9 @@ package final class BrokerWatch: @unchecked Sendable {
         link.whenConnectionEnds { [weak self] in self?.ended(connection, of: broker) }
     }
 
-    /// Asks the port of every serving broker that has not spoken to this controller yet.
+    /// Probes every active broker that has not contacted this controller yet.
     ///
-    /// So a broker that died together with the last active controller is fenced long before its session ends.
+    /// This quickly fences a broker that died together with the previous active controller.
     package func probeSilentBrokers() {
         eventLoop.preconditionInEventLoop()
         for broker in controller.committed.activeBrokers where connections[broker.id] == nil {
@@ -87,14 +80,14 @@ package final class BrokerWatch: @unchecked Sendable {
     }
 
     private func ended(_ connection: Connection, of broker: NodeID) {
-        // The broker may have connected again since.
+        // The broker may have reconnected meanwhile.
         guard !isStopped, connections[broker]?.id == connection.id else { return }
         connections[broker] = nil
         guard controller.isActive else { return }
         probe(broker, epoch: connection.epoch, attempt: 0)
     }
 
-    /// Asks a fenced broker's port too, because its next process can't register while the session lasts.
+    /// Probes fenced brokers too, because a restarted process cannot register while the old session lasts.
     private func probe(_ broker: NodeID, epoch: BrokerEpoch, attempt: Int) {
         guard !isStopped, controller.isActive, connections[broker] == nil,
             let registration = controller.committed.brokers[broker], registration.epoch == epoch
@@ -110,7 +103,7 @@ package final class BrokerWatch: @unchecked Sendable {
             if isClosed {
                 if !registration.fenced {
                     logger.info(
-                        "a broker's connection broke and its port is closed: fencing it",
+                        "fencing a broker: its connection closed and its port refuses connections",
                         metadata: ["broker": "\(broker)"])
                     lastFenced[broker] = SystemClock.now
                 }

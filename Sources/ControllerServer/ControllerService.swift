@@ -4,9 +4,9 @@ package import Logging
 import Metadata
 import NodeCore
 
-/// What brokers ask of the active controller: `ControllerPeer` is the broker's side of it.
+/// Serves the requests of brokers to the active controller; `ControllerPeer` is the client side.
 ///
-/// `@unchecked Sendable`: used on the control loop only, where the server's connections live too.
+/// `@unchecked Sendable`: confined to the control loop, which also runs the server's connections.
 package final class ControllerService: @unchecked Sendable {
     private let controller: ActiveController
     private let watch: BrokerWatch
@@ -18,7 +18,6 @@ package final class ControllerService: @unchecked Sendable {
         self.logger = logger
     }
 
-    /// - Parameter connection: the one that the broker speaks over, which is watched from now on.
     func register(
         _ request: RegistrationRequest, over connection: any BrokerConnection,
         _ call: ServiceCall<RegistrationReply>
@@ -37,13 +36,12 @@ package final class ControllerService: @unchecked Sendable {
     private func warnOfLastCandidate(_ broker: NodeID, _ reply: RegistrationReply) {
         logger.warning(
             """
-            broker may lack the newest records of partitions that only it may lead: their flush.policy is not \
-            commit, or was not a moment ago, and it did not stop cleanly or could not use their logs
+            broker may have lost the newest records of partitions for which it is the only eligible leader: their \
+            flush.policy is not commit, or recently was not, and it shut down uncleanly or their logs were unusable
             """,
             metadata: ["broker": "\(broker)", "partitions": "\(reply.lastCandidateOf)"])
     }
 
-    /// - Parameter connection: the one that the broker speaks over, which is watched from now on.
     func heartbeat(
         _ request: HeartbeatRequest, over connection: any BrokerConnection,
         _ call: ServiceCall<HeartbeatReply>
@@ -75,34 +73,32 @@ package final class ControllerService: @unchecked Sendable {
         }
     }
 
-    /// Says once what a report changed, however often it is repeated.
+    /// Logs only what the report changed, so a repeated report logs nothing.
     private func log(_ report: ReplicaReport, _ reply: ReplicaReportReply) {
         if reply.newlyOffline > 0 {
             logger.warning(
-                "broker can't use some of its replicas; others lead where they can",
+                "broker reported offline replicas; leadership moves to other replicas where possible",
                 metadata: [
                     "broker": "\(report.broker)", "replicas": "\(reply.newlyOffline)",
-                    "damaged": "\(reply.damaged)", "leaderless": "\(reply.leaderless)",
+                    "corrupt": "\(reply.damaged)", "leaderless": "\(reply.leaderless)",
                 ])
         }
         if reply.lost > 0 {
             logger.warning(
                 """
-                broker has lost replicas with their disk, and fetches them anew from other brokers. A partition \
-                whose last replica was lost has no leader before an unclean election is allowed for its topic \
-                (unclean.leader.election.enable=true); `millrace topic describe` tells which these are
+                broker lost replicas with their disk, and is refetching them from other brokers. A partition \
+                that lost its last replica has no leader until its topic allows an unclean election \
+                (unclean.leader.election.enable=true); `millrace topic describe` shows these partitions
                 """, metadata: ["broker": "\(report.broker)", "replicas": "\(reply.lost)"])
         }
         if reply.newlyOnline > 0 {
             logger.info(
-                "broker can use some of its replicas again",
+                "broker's offline replicas are back online",
                 metadata: ["broker": "\(report.broker)", "replicas": "\(reply.newlyOnline)"])
         }
     }
 
-    /// Takes note of what a broker's partitions cost; no decision waits for that.
-    ///
-    /// - Returns: whether it has to tell everything.
+    /// Records a broker's load in memory; returns whether the broker must send a full report.
     func takeLoad(_ report: LoadReport) throws(Failure) -> Bool {
         try controller.takeLoad(report)
     }

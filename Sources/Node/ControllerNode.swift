@@ -12,9 +12,9 @@ import Storage
 import Synchronization
 package import Telemetry
 
-/// One controller process: a voter of the metadata quorum, and the active controller while it leads.
+/// A controller process: a replica of the metadata quorum, and the active controller while it leads.
 ///
-/// Connections, Raft and decisions all run on one event loop; only disk writes have threads of their own.
+/// Connections, Raft and commands share one event loop; only disk writes have their own threads.
 package final class ControllerNode: Sendable {
     private enum State {
         case new
@@ -26,13 +26,13 @@ package final class ControllerNode: Sendable {
     private let measures: NodeMeasures
     private let logger: Logger
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    // A lock, because starting and stopping may come from different tasks; held for a moment.
+    // Locked because different tasks may start and stop the node.
     private let state = Mutex(State.new)
     private let failureHandler = Mutex<(@Sendable (any Error) -> Void)?>(nil)
 
     /// - Parameters:
-    ///   - metrics: what is served at `/metrics` besides what the node measures itself.
-    ///   - thresholds: where the process's loggers look how much is logged; follow the cluster's configs.
+    ///   - metrics: served at `/metrics` in addition to the node's own.
+    ///   - thresholds: the log levels of the process, which follow the cluster's configs.
     package init(
         configuration: NodeConfiguration, metrics: MetricsRegistry = MetricsRegistry(),
         thresholds: LogThresholds? = nil, logger: Logger
@@ -43,18 +43,18 @@ package final class ControllerNode: Sendable {
         self.logger = logger
     }
 
-    /// Called when the node has stopped by itself, because its metadata log is damaged, can't be
-    /// written, or holds what this release does not understand.
+    /// Called after the node has stopped itself because its metadata log is corrupt, unwritable or from a newer
+    /// release.
     ///
-    /// Set before `start`.
+    /// Set it before `start`.
     package var onFailure: (@Sendable (any Error) -> Void)? {
         get { failureHandler.withLock { $0 } }
         set { failureHandler.withLock { $0 = newValue } }
     }
 
-    /// Opens the metadata log, joins the quorum and serves; a node is started once.
+    /// Opens the metadata log, joins the quorum and starts serving; call it only once.
     ///
-    /// - Throws: when the directory is not this node's, the log is damaged, or the port is taken.
+    /// - Throws: if the directory belongs to another node, the log is corrupt, or the port is in use.
     package func start() async throws {
         let properties = try MetaProperties.check(
             configuration.metadataLogDirectory, nodeID: configuration.nodeID)
@@ -92,17 +92,17 @@ package final class ControllerNode: Sendable {
         }
     }
 
-    /// Stops this node because it can't go on, and then reports the error.
+    /// Stops this node after a fatal error, and then reports the error.
     private func fail(_ error: any Error) {
         let handler = failureHandler.withLock { $0 }
-        // This may run on the loop that `stop` shuts down, so `stop` must not be waited for here.
+        // This may run on the event loop that `stop` shuts down, so it must not wait for `stop`.
         Task {
             await stop()
             handler?(error)
         }
     }
 
-    /// Hands the leadership over if it has it, lets calls end, and closes everything.
+    /// Shuts down gracefully: transfers the leadership, lets calls finish, and closes the log and listeners.
     package func stop() async {
         let old = state.withLock { state in
             defer { state = .stopped }

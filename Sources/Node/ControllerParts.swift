@@ -11,19 +11,17 @@ import RPC
 import RPCServer
 import Storage
 
-/// What a controller is made of, and the timers that drive it.
+/// The components of a controller and their timers.
 ///
-/// `@unchecked Sendable`: all state is touched on `eventLoop` only, but for `stop`, which hops there.
+/// `@unchecked Sendable`: all state is confined to `eventLoop`, to which `stop` hops.
 final class ControllerParts: @unchecked Sendable {
-    /// How often sessions are looked at.
+    /// How often broker sessions are checked.
     private static let checkInterval = TimeAmount.milliseconds(50)
-    /// How often it is looked whether leaderships are to go back to preferred replicas, and how many at once; and
-    /// whether partitions are to move.
+    /// How often leaders and load are balanced, and how many leaderships move at a time.
     private static let balanceInterval = TimeAmount.seconds(1)
     private static let balanceLimit = 500
-    /// How often this controller looks for partitions whose leader is chosen by comparing logs.
     private static let logComparisonInterval = TimeAmount.milliseconds(250)
-    /// How long a new active controller waits for brokers to come by themselves.
+    /// How long a new active controller waits for brokers to connect before it probes them.
     private static let silenceBeforeProbe = TimeAmount.milliseconds(300)
 
     private let eventLoop: any EventLoop
@@ -47,7 +45,7 @@ final class ControllerParts: @unchecked Sendable {
         self.security = security
         origins = PageOrigins(configuration)
         let local = configuration.nodeID
-        // The quorum and its listener need each other, so the listener finds the quorum through this link.
+        // The quorum and its listener need each other; this weak link breaks the cycle.
         final class Link { weak var quorum: QuorumNode? }
         let link = Link()
         let leader: () -> (id: NodeID, address: Endpoint)? = {
@@ -105,7 +103,7 @@ final class ControllerParts: @unchecked Sendable {
         }
     }
 
-    /// Opens the log and arms the timers; returns what the server has to serve.
+    /// Opens the log, starts the timers, and returns the routes to serve.
     func start() throws -> Router {
         eventLoop.preconditionInEventLoop()
         var router = Router()
@@ -146,7 +144,7 @@ final class ControllerParts: @unchecked Sendable {
         security.authorizer.follow(image.access)
     }
 
-    /// Hands a leadership over and closes the log.
+    /// Transfers the leadership, if this node has it, and closes the log.
     func stop() async {
         try? await eventLoop.submit {
             for timer in self.timers { timer.cancel() }

@@ -6,18 +6,17 @@ package import RPC
 package import SwiftProtobuf
 import Synchronization
 
-/// Client connections to each other broker, for calls that are passed on to a partition's leader or to a group's
-/// coordinator: one for each `Use`.
+/// Connections to other brokers, one per `Use`, for calls forwarded to a partition leader or a coordinator.
 package final class BrokerPeers: Sendable {
-    /// Marks a call that a broker has passed on, so that no other does so again.
+    /// Marks a forwarded call, so that no broker forwards it again.
     package static let passedOnHeader = "millrace-forwarded"
 
-    /// What a connection is for.
     package enum Use {
         case calls
-        /// Fetches wait for records, and their answers are large: no other call is to queue behind them.
+        /// Fetches block and have large responses, so other calls must not queue behind them.
         case fetches
-        /// A leader unpacks for one connection at a time, and records that are passed on are not to wait for a search.
+        /// A leader decompresses for one request per connection at a time, so forwarded records must not queue behind a
+        /// search.
         case searches
         case memberStreams
     }
@@ -36,7 +35,7 @@ package final class BrokerPeers: Sendable {
     private let eventLoop: any EventLoop
     private let credentials: CallCredentials
     private let logger: Logger
-    // A lock, because any connection's loop may pass a call on; held for a look-up only.
+    // Locked because any connection's event loop may forward a call; held only for a lookup.
     private let peers = Mutex<[Key: Peer]>([:])
 
     package init(eventLoop: any EventLoop, credentials: CallCredentials = CallCredentials(), logger: Logger)
@@ -46,12 +45,11 @@ package final class BrokerPeers: Sendable {
         self.logger = logger
     }
 
-    /// The connection to a broker at the address that it registered.
     package func client(for broker: BrokerRegistration, _ use: Use = .calls) -> RPCClient {
         client(for: broker.id, host: broker.host, port: broker.port, use)
     }
 
-    /// The connection to any node, also a controller.
+    /// Returns the connection to any node, including a controller.
     package func client(for node: NodeID, host: String, port: Int, _ use: Use = .calls) -> RPCClient {
         let key = Key(broker: node, use: use)
         let (client, old): (RPCClient, RPCClient?) = peers.withLock { peers in
@@ -70,9 +68,9 @@ package final class BrokerPeers: Sendable {
         return client
     }
 
-    /// Calls `path` at `broker` and answers `call` with what `read` makes of the message that comes back.
+    /// Calls `path` on `broker` and completes `call` with the response, converted by `read`.
     ///
-    /// - Parameter timeout: how long the answer may take, if the caller waits so long.
+    /// - Parameter timeout: capped by the caller's deadline.
     package func ask<Response: Message, Answer>(
         _ broker: BrokerRegistration, _ path: String, _ request: [ByteBuffer], timeout: Duration,
         over use: Use = .calls, for call: ServiceCall<Answer>,
@@ -80,7 +78,7 @@ package final class BrokerPeers: Sendable {
     ) {
         var timeout = timeout
         if let deadline = call.deadline {
-            // A little longer, so that it is this broker that tells the caller that the time is up.
+            // Slightly longer, so that this broker is the one that reports the timeout.
             let left = Duration.nanoseconds((deadline - call.eventLoop.now).nanoseconds)
             timeout = min(timeout, max(.zero, left) + .seconds(1))
         }
@@ -96,7 +94,7 @@ package final class BrokerPeers: Sendable {
                         try PayloadEncoding.protobuf.decode(Response.self, from: try answer.get()))
                 })
         }
-        // A call that is given up does not make the leader look dead, as one without an answer does.
+        // Unlike a call that times out, a cancelled one does not make the leader look dead.
         call.whenCancelled { token.cancel() }
     }
 
@@ -115,12 +113,12 @@ extension BrokerPeers.Use {
         switch self {
         case .calls, .searches: break
         case .fetches:
-            // Readers wait here for long, and are to hear soon that their leader or replica stands still.
+            // Consumers wait here for a long time, and must learn quickly that their leader or replica has stalled.
             limits.keepAliveInterval = .seconds(1)
             limits.keepAliveTimeout = .seconds(2)
         case .memberStreams:
-            // A member must not be taken for alive here for long after its coordinator has given it up, which it does
-            // when nothing was heard of this broker for two sessions.
+            // A member must not appear alive here long after its coordinator has expired it, which happens after two
+            // session timeouts without contact with this broker.
             limits.keepAliveInterval = .milliseconds(500)
             limits.keepAliveTimeout = .seconds(1)
         }

@@ -4,9 +4,7 @@ import NIOCore
 package import RPC
 import Records
 
-/// Serves the console's files to browsers.
-///
-/// They hold no data, so anybody gets them; the console asks for its data as any other client does.
+/// Serves the console's static files, which hold no data and so need no authentication.
 package enum ConsolePages {
     static let folder = "/console/"
 
@@ -15,7 +13,7 @@ package enum ConsolePages {
         "html": "text/html; charset=utf-8", "css": "text/css; charset=utf-8",
         "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml",
     ]
-    /// Records are written by strangers: even if one got into a page as markup, it could run and load nothing.
+    /// Records are untrusted input: even one that reached a page as markup could not run or load anything.
     private static let headers: [(name: String, value: String)] = [
         (
             "content-security-policy",
@@ -25,13 +23,13 @@ package enum ConsolePages {
         ("x-content-type-options", "nosniff"), ("referrer-policy", "same-origin"),
     ]
 
-    /// Whether a path is the console's, or leads there.
+    /// Whether the path belongs to the console or redirects to it.
     static func contains(_ path: String) -> Bool { ways.contains(path) || path.hasPrefix(folder) }
 
     package static func register(in router: inout Router) {
         for path in ways {
             router.page(path) { call in
-                // The address is relative, so that it is right behind a proxy that adds a prefix.
+                // A relative location also works behind a proxy that adds a path prefix.
                 call.respond(
                     page: ByteBuffer(), contentType: "text/plain", httpStatus: 302,
                     headers: [("location", String(folder.dropFirst()))])

@@ -4,7 +4,6 @@ import HashTreeCollections
 import Metadata
 
 extension MetadataImage {
-    /// The brokers as this image has them, by id, for those who ask about the cluster.
     package var brokerDescriptions: [WireClusterNode] {
         brokers.values.sorted { $0.id < $1.id }.map { broker in
             var node = WireClusterNode()

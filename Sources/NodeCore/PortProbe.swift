@@ -4,14 +4,12 @@ package import Logging
 package import NIOCore
 import RPC
 
-/// Asks a port whether anything listens there, and tells whether it is certain that nothing does.
+/// Probes an address; `isClosed` is true only if it is certain that nothing listens there.
 package typealias PortProbe =
     (_ address: Endpoint, _ completion: @escaping @Sendable (_ isClosed: Bool) -> Void) -> Void
 
 extension RPCClient {
-    /// Asks whoever listens at a port for its health, to learn whether anybody does.
-    ///
-    /// - Parameter eventLoop: where this is called and answered.
+    /// Returns a probe that sends a gRPC health check, and runs and completes on `eventLoop`.
     package static func portProbe(on eventLoop: any EventLoop, logger: Logger) -> PortProbe {
         { address, completion in
             let client = RPCClient(

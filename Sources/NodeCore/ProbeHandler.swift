@@ -4,7 +4,7 @@ import NIOCore
 import PeerProtos
 package import RPC
 
-/// Both ends of `millrace.internal.v1.Replica/Probe`, which shows what process an address leads to.
+/// The server and client of `millrace.internal.v1.Replica/Probe`, which identifies the process behind an address.
 package enum ProbeHandler {
     private static let path = "/millrace.internal.v1.Replica/Probe"
 
@@ -22,7 +22,7 @@ package enum ProbeHandler {
         }
     }
 
-    /// Calls `completion` on the client's event loop, with `nil` if `client` has reached this very registration.
+    /// Calls `completion` on the client's event loop, with `nil` if `client` has reached this exact registration.
     package static func probe(
         _ broker: BrokerRegistration, of clusterID: String, over client: RPCClient,
         timeout: Duration, completion: @escaping @Sendable (Failure?) -> Void
@@ -31,6 +31,7 @@ package enum ProbeHandler {
             do throws(Failure) {
                 let response = try PayloadEncoding.protobuf.decode(
                     WireProbeResponse.self, from: try result.get())
+                // C16: only this registration counts as reached; the address may lead to another process.
                 guard response.clusterID == clusterID, response.brokerID == broker.id.rawValue,
                     response.brokerEpoch == broker.epoch.rawValue
                 else {
@@ -40,7 +41,8 @@ package enum ProbeHandler {
                 }
                 completion(nil)
             } catch {
-                // A release without this method has been reached all the same. For a newer one the address leads elsewhere.
+                // An old release lacks this method, but was reached. For a newer one, the address leads to another
+                // process.
                 let isOldRelease =
                     (broker.featureLevels?.upperBound ?? 0) < MetadataFeatures.pinnedPartitions
                 completion(error.status == .unimplemented && isOldRelease ? nil : error)

@@ -4,11 +4,11 @@ package import RPC
 package import SwiftProtobuf
 
 extension ServerCall {
-    /// This call for a service: whoever gives up this one cancels that.
+    /// Returns a service call that is cancelled together with this call.
     ///
     /// - Parameters:
-    ///   - mayBePassedOn: the caller leaves it to brokers to find the leader.
-    ///   - completion: gets the service's answer, to end this call with it.
+    ///   - mayBeForwarded: whether the client relies on brokers to route the request to the leader.
+    ///   - completion: must end this call with the service's result.
     package func forService<Answer>(
         mayBePassedOn: Bool = false, completion: @escaping (Result<Answer, Failure>) -> Void
     ) -> ServiceCall<Answer> {
@@ -18,12 +18,12 @@ extension ServerCall {
             trace: trace?.text,
             completion: completion)
         onCancel = { call.cancel() }
-        // The caller may have left while its request was converted.
+        // The client may have disconnected while its request was being converted.
         if isClosed { call.cancel() }
         return call
     }
 
-    /// Returns a service call whose result, converted, is the response to this call.
+    /// Returns a service call whose converted result is the response to this call.
     package func answering<Answer>(
         mayBePassedOn: Bool = true, _ convert: @escaping (Answer) throws(Failure) -> some Message
     ) -> ServiceCall<Answer> {
@@ -32,7 +32,7 @@ extension ServerCall {
         }
     }
 
-    /// Ends this call with what `answer` does, or with the error.
+    /// Runs `respond` on success; fails this call if the result is a failure or `respond` throws.
     package func end<Answer>(
         with result: Result<Answer, Failure>, _ answer: (Answer) throws(Failure) -> Void
     ) {
@@ -45,9 +45,7 @@ extension ServerCall {
 }
 
 extension Router {
-    /// Has `handler` decode each request to `path` and call a service.
-    ///
-    /// What it throws is the answer.
+    /// Registers `handler` for `path`; an error that it throws fails the call.
     package mutating func serve(
         _ path: String, streaming: Bool = false, maxRequestBytes: Int = Router.smallRequest,
         _ handler: @escaping @Sendable (ServerCall) throws(Failure) -> Void

@@ -5,7 +5,7 @@ import NodeCore
 import RPC
 import SwiftProtobuf
 
-/// `millrace.v1.Admin/DeleteRecords`.
+/// Handles `millrace.v1.Admin/DeleteRecords`.
 enum DeleteRecordsDoor {
     static func register(_ partitions: PartitionService, in router: inout Router) {
         router.serve(MethodPath.deleteRecords) { call throws(Failure) in
@@ -24,7 +24,7 @@ extension DeleteRecordsRequest {
         guard wire.beforeOffset >= -1 else {
             throw Failure(
                 .invalidRequest,
-                "before_offset is an offset, or -1 for the end of what is committed")
+                "before_offset must be an offset, or -1 for the high watermark")
         }
         self.init(
             partition: PartitionName(topic: wire.topic, partition: wire.partition),

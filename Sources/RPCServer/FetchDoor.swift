@@ -8,7 +8,7 @@ import Records
 import Replicas
 import Storage
 
-/// `millrace.v1.Broker/Fetch` and `FetchStream`: committed records out.
+/// Handles `millrace.v1.Broker/Fetch` and `FetchStream`.
 struct FetchDoor: Sendable {
     let partitions: PartitionService
 
@@ -44,7 +44,7 @@ struct FetchDoor: Sendable {
                     }
                 })
         }
-        // Whoever reads JSON has no leader to look for: the leader is asked, in the compact form.
+        // JSON clients do not route by leader, so the fetch may be forwarded, in the compact form.
         partitions.perform(
             request,
             call.forService(mayBePassedOn: true) { result in
@@ -55,7 +55,7 @@ struct FetchDoor: Sendable {
     private func convert(
         _ outcome: FetchOutcome, to request: FetchRecordsRequest, for call: ServerCall
     ) {
-        // Another broker does not tell how long it has waited: it may have been as long as was allowed.
+        // A forwarded fetch does not report its wait time, so assume the maximum.
         call.idleTime = outcome.idleTime ?? request.maxWait
         let maxBytes = partitions.fetchBytes(wanted: request.maxBytes)
         let ticket = readable(for: call, maxBytes: maxBytes).convert(
@@ -91,7 +91,7 @@ extension FetchRecordsRequest {
 }
 
 extension FetchOutcome {
-    /// A compact `FetchResponse`: a few bytes of head, then the batches as they are.
+    /// The encoded compact `FetchResponse`: a short header, then the batches without a copy.
     var pieces: [ByteBuffer] {
         var head = ByteBuffer()
         head.reserveCapacity(48)

@@ -5,19 +5,17 @@ import NodeCore
 import RPC
 import Replicas
 
-/// One open `FetchStream`: pushes a partition's committed batches as they arrive, as fast as the
-/// reader's flow-control window allows.
+/// An open `FetchStream` call, which pushes a partition's committed batches as fast as flow control allows.
 ///
-/// It is one fetch after the other. While there is nothing to push, the reader hears only if no controller confirms
-/// this broker any more. It ends by naming another replica if the reader has told its rack, and that one suits it better.
+/// It runs one fetch after another. An idle stream sends nothing unless this broker's metadata becomes stale. If the
+/// consumer has sent its rack and another replica suits it better, the stream names that replica and ends.
 final class FetchStream: @unchecked Sendable {
-    // Sendable: everything but the constants is touched on the call's loop only.
+    // Sendable: all mutable state is confined to the call's event loop.
 
     private enum Phase {
-        /// Nothing is under way: the next fetch begins once the reader takes more.
+        /// The next fetch starts once the call is writable.
         case idle
         case fetching(PendingFetch)
-        /// What was read is made readable.
         case converting(RecordWorkers.Ticket)
         case closed
     }
@@ -27,19 +25,17 @@ final class FetchStream: @unchecked Sendable {
     private let replica: Replica
     private let maxBytes: Int
     private let standing: @Sendable () -> BrokerStanding
-    /// Makes the answers for readers of the readable form; `nil` for those of the compact one.
+    /// `nil` for the compact form.
     private let readable: ReadableFetch?
-    /// Names another replica in place of records, or nobody; called on the replica's loop.
+    /// Returns a redirect to a preferred read replica, if there is one; called on the replica's event loop.
     private let redirection: @Sendable (FetchRecordsRequest) -> FetchOutcome?
-    /// When to ask for another replica again: there may be one by then.
     private var nextQuestion = NIODeadline.uptimeNanoseconds(0)
-    /// The next fetch.
     private var request: FetchRecordsRequest
     private var hasAnswered = false
     private var phase = Phase.idle
 
     private static let questionInterval = TimeAmount.minutes(5)
-    /// How long a replica may take to hear of what the reader has read elsewhere.
+    /// How long this replica may take to reach an offset that the consumer has already read elsewhere.
     private static let patience = Duration.milliseconds(500)
 
     init(
@@ -56,7 +52,7 @@ final class FetchStream: @unchecked Sendable {
         self.readable = readable
         self.redirection = redirection
         self.request = request
-        // The first answer waits for no records, so that the reader learns the high watermark.
+        // The first response does not wait for records, so that the consumer learns the high watermark.
         self.request.minBytes = 0
         if request.minHighWatermark == nil { self.request.maxWait = Self.patience }
     }
@@ -117,7 +113,7 @@ final class FetchStream: @unchecked Sendable {
 
     private func send(_ answer: [ByteBuffer], of outcome: FetchOutcome, next: Offset?) {
         request.offset = max(request.offset, next ?? request.offset)
-        // A follower may yet have to give up what was read here.
+        // P20: the next fetch carries the last epoch read, so a truncation of this replica is detected.
         request.lastReadEpoch = outcome.lastEpoch ?? request.lastReadEpoch
         request.minHighWatermark = nil
         request.minBytes = 1
@@ -128,7 +124,7 @@ final class FetchStream: @unchecked Sendable {
             close()
             return call.finish()
         }
-        // The next fetch comes in a later turn of the loop: one long log must not hold it.
+        // S17: yield, so that a long log cannot monopolize the event loop.
         callLoop.executeYielding { self.fetch() }
     }
 

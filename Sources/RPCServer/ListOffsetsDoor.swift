@@ -5,7 +5,7 @@ import NodeCore
 import RPC
 import Replicas
 
-/// `millrace.v1.Broker/ListOffsets`.
+/// Handles `millrace.v1.Broker/ListOffsets`.
 enum ListOffsetsDoor {
     static func register(_ partitions: PartitionService, in router: inout Router) {
         router.serve(MethodPath.listOffsets) { call throws(Failure) in
@@ -27,7 +27,7 @@ extension OffsetRequest {
         case nil:
             throw Failure(
                 .invalidRequest,
-                "say which offset: `earliest`, `latest`, `max_timestamp`, a `timestamp` or `at_offset`"
+                "one of `earliest`, `latest`, `max_timestamp`, `timestamp` or `at_offset` is required"
             )
         }
         self.init(

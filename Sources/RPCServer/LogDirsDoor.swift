@@ -6,7 +6,7 @@ import RPC
 import Replicas
 import Storage
 
-/// `DescribeLogDirs`, `AlterReplicaLogDirs`, `UseStrayLog` and `DeleteStrayLogs` of `millrace.v1.Admin`.
+/// Handles the log directory methods of `millrace.v1.Admin`, which each broker serves itself.
 enum LogDirsDoor {
     static func register(_ logDirs: LogDirsService, in router: inout Router) {
         router.serve(MethodPath.describeLogDirs) { call throws(Failure) in

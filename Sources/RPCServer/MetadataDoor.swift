@@ -4,7 +4,7 @@ import Essentials
 import Metadata
 import RPC
 
-/// `millrace.v1.Broker/Metadata`.
+/// Handles `millrace.v1.Broker/Metadata`.
 enum MetadataDoor {
     static func register(_ metadata: MetadataService, in router: inout Router) {
         router.unary(MethodPath.metadata) {

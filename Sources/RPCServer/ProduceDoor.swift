@@ -9,10 +9,10 @@ import Records
 import Replicas
 import Transactions
 
-/// `millrace.v1.Broker/Produce`: appends record batches, or readable records, to partitions.
+/// Handles `millrace.v1.Broker/Produce`.
 ///
-/// Batches go to the partition's leader only, and their bytes are not touched on the way to it.
-/// Readable records are made into batches here and passed on to wherever their partition is led.
+/// Record batches (the compact form) must be sent to the partition leader, and are not copied. Individual records (the
+/// readable form) are batched here and forwarded to their leaders.
 struct ProduceDoor: Sendable {
     let partitions: PartitionService
     let partitioner = StickyPartitioner()
@@ -28,8 +28,7 @@ struct ProduceDoor: Sendable {
         }
     }
 
-    /// Reads a request that may be in the readable form, and makes its records into batches, off the event
-    /// loop: millions of records fit into one.
+    /// Decodes and batches a request that may be in the readable form, off the event loop because it may be large.
     private func convert(_ call: ServerCall) {
         let bytes = call.request
         let encoding = call.encoding
@@ -48,11 +47,11 @@ struct ProduceDoor: Sendable {
                     guard request.records.isEmpty else {
                         throw Failure(
                             .invalidRequest,
-                            "a request holds `records` or `record_batches`, not both")
+                            "a request may have `records` or `record_batches`, not both")
                     }
                     return (request, [])
                 }
-                // Access is checked first, so that no error tells a stranger whether the topic exists.
+                // X8: authorize first, so that no error reveals whether the topic exists.
                 try partitions.authorize(ProduceRequest.self, on: request.topic, of: caller)
                 let groups = try ReadableRecords.batches(
                     of: request, image: image, partitioner: partitioner)
@@ -73,10 +72,10 @@ struct ProduceDoor: Sendable {
         call.onCancel = { ticket.cancel() }
     }
 
-    /// The compact form: the caller has to know the leader, and hears of it when it does not.
+    /// Appends the compact form, which fails unless this broker is the leader.
     private func append(_ request: ProduceRequestView, for call: ServerCall) throws(Failure) {
         guard let partition = request.partition else {
-            throw Failure(.invalidRequest, "`record_batches` need a `partition`")
+            throw Failure(.invalidRequest, "`record_batches` requires a `partition`")
         }
         let acks = request.acks
         partitions.perform(
@@ -89,14 +88,14 @@ struct ProduceDoor: Sendable {
             })
     }
 
-    /// The readable form: one batch a partition, wherever that partition is led.
+    /// Appends the readable form: one batch per partition, forwarded if necessary.
     private func append(
         _ groups: [ReadableRecords.Group], of request: ProduceRequestView, for call: ServerCall
     ) throws(Failure) {
         let terms = try request.terms()
         partitions.performAll(
             groups.map { request.request($0.batch, to: $0.partition, on: terms) },
-            // All start at once, so that later calls cannot overtake them; each is for another partition.
+            // Start all at once, so that later calls cannot overtake them; each is for a different partition.
             batchSize: .max,
             call.forService(mayBePassedOn: true) { result in
                 call.end(with: result) { answers throws(Failure) in
@@ -105,7 +104,7 @@ struct ProduceDoor: Sendable {
             })
     }
 
-    /// - Throws: the first error when nothing was written: the call as a whole has failed.
+    /// - Throws: the first error, if no partition was written.
     private static func response(
         _ answers: [Result<ProduceOutcome, Failure>], to groups: [ReadableRecords.Group],
         acks: Acknowledgement

@@ -9,10 +9,9 @@ import Records
 import Replicas
 
 extension ProduceRequestView {
-    /// Reads either form from protobuf's JSON mapping, but for `json` payloads, whose text is kept as it
-    /// was sent.
+    /// Decodes either form from protobuf's JSON mapping, keeping the text of `json` payloads verbatim.
     init(json text: ByteBuffer) throws(Failure) {
-        // `curl -X POST` alone sends nothing, which stands for an empty message.
+        // A bare `curl -X POST` sends no body, which means an empty message.
         guard text.readableBytes > 0 else { return }
         self = try JSONReader.read(text) { reader throws(Failure) in
             var request = ProduceRequestView()
@@ -49,7 +48,7 @@ extension ProduceRequestView {
                 throw try reader.mismatch(
                     "records", #"an array such as [{"value": {"text": "hello"}}]"#)
             }
-            // If the field is repeated, the last one counts; otherwise each would have a limit of its own.
+            // If the field is repeated, the last one wins; otherwise each occurrence would get its own limit.
             records = []
             var count = 0
             try reader.readArray { reader throws(Failure) in
@@ -69,12 +68,13 @@ extension ProduceRequestView {
             let number: Int32 = try reader.integer("acks")
             if let acks = names.first(where: { $0.1.rawValue == number }) { return acks.1 }
             throw Failure(
-                .invalidRequest, "`acks` is ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \(number)")
+                .invalidRequest, "`acks` must be ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \(number)")
         }
         let name = Self.name(try reader.string("acks"))
         guard let acks = names.first(where: { $0.0 == name }) else {
             throw Failure(
-                .invalidRequest, "`acks` is ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \"\(name)\"")
+                .invalidRequest,
+                "`acks` must be ACKS_ALL, ACKS_LEADER or ACKS_NONE, not \"\(name)\"")
         }
         return acks.1
     }
@@ -102,7 +102,7 @@ extension ProduceRequestView {
                     let place = "records[\(number)].headers[\(record.headers.count)]"
                     record.headers.append(try header(&reader, place))
                 }
-            // Answers have an offset; sent back it means nothing.
+            // `offset` is ignored, so that fetched records can be produced again unchanged.
             default: try reader.skipValue()
             }
         }
@@ -132,12 +132,12 @@ extension ProduceRequestView {
             let given = JSONReader.excerpt(of: try reader.readText()) ?? "…"
             throw Failure(
                 .invalidRequest,
-                "`\(place())` has to say in which form it is given: {\"\(form)\": \(given)} instead of"
-                    + " \(given) (the forms are text, json, and bytes in base64)")
+                "`\(place())` must state its format: {\"\(form)\": \(given)} instead of"
+                    + " \(given) (the formats are text, json, and bytes in base64)")
         }
         var stored: ByteBuffer?
         try reader.readObject { reader, name throws(Failure) in
-            // null is a value in JSON, and elsewhere stands for a field that is not there.
+            // null is a valid `json` payload; elsewhere it means an absent field.
             if name != "json", try reader.peek() == .null { return try reader.skipValue() }
             let payload: ByteBuffer
             switch name {
@@ -159,29 +159,27 @@ extension ProduceRequestView {
         guard let stored else {
             throw Failure(
                 .invalidRequest,
-                "`\(place())` needs text, json or bytes, such as {\"text\": \"hello\"}; leave the"
-                    + " field out for none")
+                "`\(place())` needs text, json or bytes, such as {\"text\": \"hello\"}; omit the"
+                    + " field for null")
         }
         return stored
     }
 }
 
 extension JSONReader {
-    /// Shows `field` every field of an object that is not null, by its lowerCamelCase name.
-    ///
-    /// - Parameter names: of all fields that there are.
+    /// Calls `field` with the lowerCamelCase name of each non-null field of an object; fails on a field not in `names`.
     fileprivate mutating func fields(
         of place: @autoclosure () -> String, in names: [String],
         _ field: (inout JSONReader, String) throws(Failure) -> Void
     ) throws(Failure) {
         guard try peek() == .object else { throw try mismatch(place(), "an object") }
         try readObject { reader, name throws(Failure) in
-            // The names of the .proto file are taken as well.
+            // The snake_case names of the .proto file are accepted too.
             let known = names.contains(name) ? name : Self.lowerCamelCase(name)
             guard names.contains(known) else {
                 throw Failure(
                     .invalidRequest,
-                    "unknown field \"\(name)\" in \(place()); there are \(names.joined(separator: ", "))"
+                    "unknown field \"\(name)\" in \(place()); valid fields: \(names.joined(separator: ", "))"
                 )
             }
             if try reader.peek() == .null {
@@ -204,7 +202,7 @@ extension JSONReader {
         return try readString()
     }
 
-    /// A whole number, or a string that has one.
+    /// Reads an integer given as a number or a string.
     fileprivate mutating func integer<Value: FixedWidthInteger>(
         _ place: @autoclosure () -> String
     ) throws(Failure) -> Value {
@@ -230,7 +228,7 @@ extension JSONReader {
         return ByteBuffer(bytes: data)
     }
 
-    /// An error that says what stands at `place` instead of what should.
+    /// Returns an error that names the expected and the actual value.
     fileprivate mutating func mismatch(
         _ place: String, _ expected: String
     ) throws(Failure) -> Failure {
@@ -239,7 +237,7 @@ extension JSONReader {
         return Failure(.invalidRequest, "`\(place)` has to be \(expected), not \(given)")
     }
 
-    /// The text, if it is short enough for an error message.
+    /// Returns the text if it is short enough for an error message.
     fileprivate static func excerpt(of text: ByteBuffer) -> String? {
         text.readableBytes <= 60 ? String(buffer: text) : nil
     }

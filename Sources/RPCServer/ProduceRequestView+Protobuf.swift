@@ -4,7 +4,7 @@ import RPC
 import Records
 
 extension ProduceRequestView {
-    /// Reads either form from protobuf.
+    /// Decodes either form from protobuf.
     init(protobuf request: ByteBuffer) throws(Failure) {
         var reader = ProtobufReader(request)
         var count = 0
@@ -85,14 +85,14 @@ extension ProduceRequestView {
 
     // MARK: google.protobuf.Value
 
-    /// Writes a value as JSON text, the fields of a struct in the order in which they came.
+    /// Writes a value as JSON text, preserving the order of struct fields.
     private static func writeJSON(
         _ value: ByteBuffer, to text: inout ByteBuffer, depth: Int
     ) throws(Failure) {
         guard depth <= JSONReader.maxDepth else {
             throw Failure(
                 .invalidRequest,
-                "a `json` payload has more than \(JSONReader.maxDepth) values inside each other")
+                "a `json` payload is nested more than \(JSONReader.maxDepth) levels deep")
         }
         var reader = ProtobufReader(value)
         guard let field = reader.nextField(), reader.nextField() == nil, !reader.isMalformed else {
@@ -162,9 +162,9 @@ extension ProduceRequestView {
         _ number: Double, to text: inout ByteBuffer
     ) throws(Failure) {
         guard number.isFinite else {
-            throw Failure(.invalidRequest, "a `json` payload has a number that JSON can't say")
+            throw Failure(.invalidRequest, "a `json` payload has a number that is not finite")
         }
-        // Whole numbers are written as such, as far as a double tells them apart.
+        // Omit the fraction within the range in which a double represents every integer.
         if abs(number) < 0x1p53, let whole = Int64(exactly: number) {
             text.writeString(String(whole))
         } else {

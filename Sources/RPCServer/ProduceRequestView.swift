@@ -7,9 +7,7 @@ import Records
 import Replicas
 import Transactions
 
-/// A `ProduceRequest`, read in place: batches, keys and values are slices of the request.
-///
-/// Field numbers and names are those of `Protocols/millrace/v1/broker.proto`.
+/// A `ProduceRequest` of `broker.proto`, decoded in place: batches, keys and values are slices of the request.
 struct ProduceRequestView: Sendable {
     /// A record in the readable form.
     struct Record: Sendable {
@@ -20,8 +18,7 @@ struct ProduceRequestView: Sendable {
         var timestamp: Int64?
     }
 
-    /// The most records and headers in one readable request, each of which takes more memory than its few
-    /// bytes of the request.
+    /// The limit on records plus headers in a readable request, since each takes far more memory than request bytes.
     static let maxRecords = 100_000
 
     var topic = ""
@@ -38,10 +35,10 @@ struct ProduceRequestView: Sendable {
 
     init() {}
 
-    /// Reads the compact form; `nil` when there is more than that, or the bytes are malformed.
+    /// Decodes the compact form; returns `nil` for any other or malformed request.
     init?(compact request: ByteBuffer) {
         var reader = ProtobufReader(request)
-        // There are eleven fields; whoever sends many is not read on an event loop.
+        // The message has eleven fields; a request that repeats many is decoded off the event loop.
         var fieldCount = 0
         while let field = reader.nextField() {
             fieldCount += 1
@@ -52,7 +49,7 @@ struct ProduceRequestView: Sendable {
         if reader.isMalformed { return nil }
     }
 
-    /// Takes one field other than `records`; false if it is malformed.
+    /// Decodes one field other than `records`; returns `false` if it is malformed.
     mutating func take(_ number: Int, _ value: ProtobufReader.Value) -> Bool {
         switch (number, value) {
         case (1, .bytes(let bytes)):
@@ -84,13 +81,15 @@ struct ProduceRequestView: Sendable {
         return true
     }
 
-    /// - Throws: `INVALID_REQUEST` for terms that make no sense.
+    /// - Throws: `INVALID_REQUEST` for an inconsistent combination of options.
     func terms() throws(Failure) -> WriteTerms {
         guard partition != nil || expectedEnd == nil && expectedLastSequence == nil else {
-            throw Failure(.invalidRequest, "what is expected of a partition needs a `partition`")
+            throw Failure(
+                .invalidRequest,
+                "`expected_end_offset` and `expected_last_sequence` require a `partition`")
         }
         guard producerID != nil || expectedLastSequence == nil else {
-            throw Failure(.invalidRequest, "`expected_last_sequence` needs a `producer_id`")
+            throw Failure(.invalidRequest, "`expected_last_sequence` requires a `producer_id`")
         }
         return WriteTerms(
             transactionalID: transactionalID.isEmpty ? nil : transactionalID,
@@ -100,21 +99,19 @@ struct ProduceRequestView: Sendable {
             expectedEnd: expectedEnd.map { Offset($0) }, expectedLastSequence: expectedLastSequence)
     }
 
-    /// Decodes a name.
-    ///
-    /// One that is too long is shortened to a length that is still invalid, and cheap to look up (X3).
+    /// Decodes a name, truncating an overlong one to a length that is still invalid but cheap to look up (X3).
     static func name(_ bytes: ByteBuffer) -> String {
         bytes.getString(at: bytes.readerIndex, length: min(bytes.readableBytes, 256)) ?? ""
     }
 
-    /// One more record or header has been read.
+    /// Counts one more record or header (X3: decoded lists are bounded).
     static func count(_ count: inout Int) throws(Failure) {
         count += 1
         guard count <= maxRecords else {
             throw Failure(
                 .recordListTooLarge,
-                "nothing was written: a request with `records` may have \(maxRecords) records and"
-                    + " headers; send several, or use `record_batches`")
+                "nothing was written: a request with `records` may have at most \(maxRecords) records and"
+                    + " headers; split the request, or use `record_batches`")
         }
     }
 }

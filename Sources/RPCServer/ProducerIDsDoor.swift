@@ -2,7 +2,7 @@ import BrokerServices
 import DataProtos
 import RPC
 
-/// `millrace.v1.Broker/InitProducerId`.
+/// Handles `millrace.v1.Broker/InitProducerId`.
 enum ProducerIDsDoor {
     static func register(_ transactions: TransactionService, in router: inout Router) {
         router.unary(MethodPath.initProducerID) {

@@ -6,12 +6,11 @@ import RPC
 import Records
 import Replicas
 
-/// Makes fetch answers in the readable form, off the event loops: there is no telling how much comes out of
-/// compressed batches.
+/// Encodes fetch responses in the readable form, off the event loops because the decompressed size is unknown.
 struct ReadableFetch: Sendable {
     struct Answer: Sendable {
         var message: ByteBuffer
-        /// Where to go on, past what is not shown; `nil` when there was nothing.
+        /// The next offset to fetch, past any skipped records; `nil` if nothing was read.
         var next: Offset?
     }
 

@@ -8,37 +8,35 @@ import RPC
 import Records
 import Synchronization
 
-/// Turns records as people write them, in JSON, into record batches and back.
+/// Converts between record batches and the readable form, in which each record is a protobuf or JSON message.
 enum ReadableRecords {
-    /// The records of one request that belong to one partition, as a batch.
+    /// A request's records for one partition, as a batch.
     struct Group: Sendable {
         var partition: Int32
         var batch: ByteBuffer
         var count: Int
     }
 
-    /// The most records in one readable answer.
+    /// The limit on records per readable response.
     static let maxRecords = 10_000
-    /// The most bytes of records in one readable answer, in which each may take several.
+    /// The limit on record bytes per readable response, before the encoding expands them.
     static let maxBytes = 8 << 20
 
-    /// The most memory that it takes to make batches of a request's records: what grows is copied to twice
-    /// its size, and a record takes some by itself.
+    /// Returns the peak memory for batching a request, allowing for buffers that double and for per-record overhead.
     static func memory(forRequestOf bytes: ByteBuffer) -> Int {
         let recordCount = min(ProduceRequestView.maxRecords, bytes.readableBytes / 2)
         return bytes.readableBytes * 4 + recordCount * 200
     }
 
-    /// One batch for each partition that the request's records belong to, in partition order.
-    ///
-    /// - Throws: when the topic is unknown, a payload can't be stored, or there is no record.
+    /// Returns one batch per partition, in partition order; throws if the topic is unknown or there are no records.
     static func batches(
         of request: ProduceRequestView, image: MetadataImage, partitioner: StickyPartitioner
     ) throws(Failure) -> [Group] {
         guard !request.records.isEmpty else {
             throw Failure(
                 .invalidRequest,
-                #"nothing to append: give records, such as [{"value": {"text": "hello"}}]"#)
+                #"nothing to append: `records` is required, such as [{"value": {"text": "hello"}}]"#
+            )
         }
         guard let topic = image.topic(named: request.topic) else {
             throw PartitionService.unknownTopic(request.topic)
@@ -64,13 +62,11 @@ enum ReadableRecords {
         }
     }
 
-    /// The records in `batches` from `offset` on, in readable form; control records are left out.
+    /// Decodes the records from `offset` on, without control records and the aborted records in `leftOut`.
     ///
-    /// There are `maxRecords` at most, since a few bytes of compressed batches may hold very many.
-    /// - Parameters:
-    ///   - maxBytes: the record that reaches it is the last.
-    ///   - leftOut: the records of aborted transactions.
-    /// - Returns: the records, and where to go on; `nil` if there is no batch.
+    /// Stops after `maxRecords`, since compressed batches may hold very many, or after the record that reaches
+    /// `maxBytes`.
+    /// - Returns: the records and the next offset to fetch, which is `nil` if there is no batch.
     static func page(
         in batches: ByteBuffer, from offset: Offset, maxBytes: Int = .max,
         leavingOut leftOut: AbortedRecords = AbortedRecords()
@@ -83,13 +79,13 @@ enum ReadableRecords {
             while let record = try reader.next() {
                 if record.offset < offset { continue }
                 guard record.byteCount <= Self.maxBytes else {
-                    // The answer ends before a record that is too large; the next fetch begins with it, and gets the error.
+                    // End the response before an oversized record; the next fetch starts with it and gets the error.
                     if next != nil { return (records, next) }
                     throw Failure(
                         .messageTooLarge,
                         "the record at offset \(record.offset) has \(record.byteCount) bytes, more than"
-                            + " the \(Self.maxBytes) that an answer in the readable form may have; read"
-                            + " it as `record_batches`, or go on at offset \(record.offset + 1)")
+                            + " the limit of \(Self.maxBytes) for a response with decoded records; fetch"
+                            + " it as `record_batches`, or resume at offset \(record.offset + 1)")
                 }
                 records.append(WireRecord(record))
                 bytes += record.byteCount
@@ -105,7 +101,6 @@ enum ReadableRecords {
         return (records, next)
     }
 
-    /// The records alone.
     static func records(
         in batches: ByteBuffer, from offset: Offset, maxBytes: Int = .max
     ) throws(Failure) -> [WireRecord] {
@@ -114,7 +109,7 @@ enum ReadableRecords {
 }
 
 extension Record {
-    /// What is read of it, and some for offset and timestamp.
+    /// The payload size, plus an allowance for offset and timestamp.
     fileprivate var byteCount: Int {
         headers.reduce(16 + (key?.readableBytes ?? 0) + (value?.readableBytes ?? 0)) {
             sum, header in
@@ -123,11 +118,10 @@ extension Record {
     }
 }
 
-/// Spreads requests without a key evenly, one request's records staying together.
+/// Assigns requests without keys to partitions round-robin, keeping each request's records together.
 final class StickyPartitioner: Sendable {
     private let turn = Atomic<UInt64>(0)
 
-    /// The next partition of `count`, which is at least 1.
     func next(of count: Int) -> Int32 {
         Int32(turn.wrappingAdd(1, ordering: .relaxed).oldValue % UInt64(max(count, 1)))
     }

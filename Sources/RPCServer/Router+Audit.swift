@@ -10,9 +10,10 @@ import RPC
 import SwiftProtobuf
 
 extension Router {
-    /// Has the administrative changes among the methods so far written to the audit log, with their outcomes.
+    /// Writes the administrative changes made through the methods registered so far, and their outcomes, to the audit
+    /// log.
     ///
-    /// - Parameter knowsNodes: if not, a call that says that a node has forwarded it is believed.
+    /// - Parameter authenticatesNodes: if `false`, the forwarded header is trusted from any caller.
     package mutating func auditChanges(in file: AuditFile?, knowsNodes: Bool) {
         guard let file else { return }
         intercept { path, _, handler in
@@ -24,6 +25,7 @@ extension Router {
                 var audit = ChangeAudit(
                     file: file, caller: call.caller, operation: name,
                     isForwarded: call.isPassedOn && (call.caller.isNode || !knowsNodes))
+                // X10: every change is audited, including one whose call ended without an outcome.
                 call.onOutcome = { outcome in
                     var response = ByteBuffer()
                     switch outcome ?? .failure(ChangeAudit.abandoned) {
@@ -39,15 +41,15 @@ extension Router {
     }
 }
 
-/// What the audit log says of a gRPC or JSON method that changes something.
+/// The audit log entries of a gRPC or JSON method that makes a change.
 struct AuditedMethod: Sendable {
-    /// A larger request that has changed nothing is not decoded: the node may have refused it for its cost (X3).
+    /// A larger request that changed nothing is not decoded, because it may have been rejected for its cost (X3).
     private static let maxRefusedBytes = 4 << 10
 
     private let decodeAndRecord:
         @Sendable (ByteBuffer, ByteBuffer, PayloadEncoding, ChangeAudit) -> Void
 
-    /// Writes the lines of one call; `response` is empty after a failure.
+    /// Writes the entries for one call; `response` is empty after a failure.
     func record(
         _ request: ByteBuffer, _ response: ByteBuffer, _ encoding: PayloadEncoding,
         in audit: ChangeAudit
@@ -58,7 +60,7 @@ struct AuditedMethod: Sendable {
         decodeAndRecord(request, response, encoding, audit)
     }
 
-    /// By `Service/Method`; a test makes sure that no new method is forgotten.
+    /// Keyed by `Service/Method`; a test checks that no method is missing.
     static let all = topics.merging(cluster) { $1 }.merging(groups) { $1 }
 
     private static let topics: [String: AuditedMethod] = [
@@ -141,7 +143,7 @@ struct AuditedMethod: Sendable {
         "Quorum/TransferLeadership": whole(WireTransferLeadershipRequest.self) { _ in "cluster" },
         "Access/AlterAccess": AuditedMethod { (request: WireAlterAccessRequest, audit) in
             for wire in request.changes where !request.validateOnly {
-                // A change's description has no salt and no key.
+                // The description omits salts and keys.
                 let change = try? AccessChange(wire)
                 audit.record(change?.auditName ?? "cluster", change?.description ?? "")
             }
@@ -167,7 +169,7 @@ struct AuditedMethod: Sendable {
         },
     ]
 
-    /// A request that can't be decoded has changed nothing, and gets no line.
+    /// An undecodable request has changed nothing and gets no entry.
     private init<Request: Message>(_ body: @escaping @Sendable (Request, ChangeAudit) -> Void) {
         decodeAndRecord = { request, _, encoding, audit in
             if let request = try? encoding.decodeRequest(Request.self, from: request) {
@@ -189,7 +191,7 @@ struct AuditedMethod: Sendable {
         }
     }
 
-    /// One line with the whole request, which must hold no secret; none if `resource` returns `nil`.
+    /// Logs the whole request, which must hold no secret, unless `resource` returns `nil`.
     private static func whole<Request: Message>(
         _ type: Request.Type, resource: @escaping @Sendable (Request) -> String?
     ) -> AuditedMethod {

@@ -6,7 +6,7 @@ import RPC
 import SwiftProtobuf
 
 extension Router {
-    /// The methods, in gRPC and JSON, that a broker answers itself, or has another broker answer.
+    /// Registers the gRPC and JSON methods that a broker serves or forwards to another broker.
     package init(_ services: Services, peers: BrokerPeers) {
         self.init()
         MetadataDoor.register(services.metadata, in: &self)

@@ -7,8 +7,7 @@ package import NodeCore
 import RPC
 
 extension Router {
-    /// For a broker with several listeners: what replicas and controllers say of brokers has the addresses for nodes,
-    /// and clients are told those of the listener that they have come to.
+    /// Replaces the inter-node broker addresses in responses with those of the listener that the client connected to.
     package mutating func translateAddresses(
         by metadata: BrokerMetadata, cluster: ClusterService
     ) {

@@ -8,9 +8,9 @@ import RPC
 import Records
 import Replicas
 
-/// `millrace.v1.Broker/Search`.
+/// Handles `millrace.v1.Broker/Search`.
 enum SearchDoor {
-    /// The most memory that it takes to encode an answer, in which a byte may become six.
+    /// The peak memory for encoding a response, in which escaping may turn one byte into six.
     private static let encodingBytes = 64 << 20
 
     static func register(_ partitions: PartitionService, in router: inout Router) {
@@ -46,7 +46,6 @@ enum SearchDoor {
 }
 
 extension SearchRequest {
-    /// The longest key, header, text or JSON value that may be looked for.
     private static let maxConditionBytes = 16 << 10
 
     init(_ wire: WireSearchRequest) throws(Failure) {
@@ -63,7 +62,7 @@ extension SearchRequest {
             + [wire.jsonPath.utf8.count, wire.jsonValue.utf8.count]
         try Self.require(
             sizes.allSatisfy { $0 <= Self.maxConditionBytes },
-            "what is looked for may have \(Self.maxConditionBytes) bytes at most")
+            "a search condition may have at most \(Self.maxConditionBytes) bytes")
         if wire.jsonPath.isEmpty {
             try Self.require(!wire.hasJsonValue, "`json_value` needs a `json_path`")
         } else {
@@ -73,7 +72,7 @@ extension SearchRequest {
         if wire.hasFromTime { filter.fromTime = wire.fromTime }
         if wire.hasToTime { filter.toTime = wire.toTime }
         try Self.require(
-            filter.fromTime ?? .min <= filter.toTime ?? .max, "`to_time` lies before `from_time`")
+            filter.fromTime ?? .min <= filter.toTime ?? .max, "`to_time` is before `from_time`")
         try Self.require(
             wire.fromOffset >= 0 && wire.toOffset >= 0 && wire.maxHits >= 0 && wire.maxHitBytes >= 0
                 && wire.maxScanBytes >= 0, "offsets and limits must not be negative")
@@ -94,7 +93,7 @@ extension SearchRequest {
 
     private static func bytes(of payload: WirePayload, _ field: String) throws(Failure) -> [UInt8] {
         guard let bytes = payload.storedBytes else {
-            throw Failure(.invalidRequest, "give `\(field)` as `text` or as `bytes`")
+            throw Failure(.invalidRequest, "`\(field)` must be given as `text` or `bytes`")
         }
         return Array(bytes.readableBytesView)
     }

@@ -13,7 +13,7 @@ import StateProtos
 import SwiftProtobuf
 import Transactions
 
-/// `millrace.v1.Transactions`, and `millrace.internal.v1.Participants` for other brokers.
+/// Handles `millrace.v1.Transactions` and, for other brokers, `millrace.internal.v1.Participants`.
 struct TransactionsDoor: Sendable {
     let transactions: TransactionService
     let markers: MarkerRoute
@@ -46,7 +46,7 @@ struct TransactionsDoor: Sendable {
         }
     }
 
-    /// Has the coordinator of the request's transactional id answer a method, for whoever may write with that id.
+    /// Registers a method that requires write permission on the transactional id and runs on its coordinator.
     private func serve<Request: Message & Sendable, Response: Message & Sendable>(
         _ method: String, in router: inout Router, id: @escaping @Sendable (Request) -> String,
         _ here: @escaping @Sendable (Request, ServiceCall<Response>) throws(Failure) -> Void
@@ -81,7 +81,7 @@ struct TransactionsDoor: Sendable {
             guard request.outcome == .commit || request.outcome == .abort else {
                 throw Failure(
                     .invalidRequest,
-                    "`outcome` is TRANSACTION_OUTCOME_COMMIT or TRANSACTION_OUTCOME_ABORT")
+                    "`outcome` must be TRANSACTION_OUTCOME_COMMIT or TRANSACTION_OUTCOME_ABORT")
             }
             let id = request.producer.transactionalID
             transactions.end(
@@ -122,7 +122,7 @@ struct TransactionsDoor: Sendable {
             by: try ProducerEpoch(request.producer), of: request.producer.transactionalID,
             adds: true,
             call.converting { answer throws(Failure) in
-                // The producer has to abort: some of its records would be read again.
+                // The producer must abort, or some of its input records would be consumed again.
                 for case let refusal? in answer.refusals { throw refusal }
                 return WireTransactionOffsetsResponse()
             })
@@ -165,14 +165,14 @@ struct TransactionsDoor: Sendable {
             let request = try call.decode(WireAbortInPartitionRequest.self)
             try transactions.authorize(.abortInPartition, of: call.caller)
             let done: ServiceCall<Void> = call.answering { WireAbortTransactionResponse() }
-            // The caller may alter the cluster, and all else is done in this broker's name.
+            // The caller may alter the cluster; the remaining steps run as this broker.
             abort(
                 request, visibility: transactions.visibility(for: call.caller),
                 done.part(as: .node(transactions), mayBePassedOn: true) { done.complete($0) })
         }
     }
 
-    /// Leaves out the transactions, topics and groups that the caller may not describe.
+    /// Omits the transactions, topics and groups that the caller may not describe (X8).
     private func visible(
         _ all: [WireTransactionDescription], to caller: Caller
     ) -> [WireTransactionDescription] {
@@ -203,7 +203,7 @@ struct TransactionsDoor: Sendable {
         }
     }
 
-    /// Aborts a transaction in one partition, unless a coordinator is going to end it.
+    /// Aborts a hanging transaction in one partition; fails if a coordinator still manages it.
     private func abort(
         _ request: WireAbortInPartitionRequest, visibility: Visibility, _ call: ServiceCall<Void>
     ) {
@@ -234,7 +234,7 @@ struct TransactionsDoor: Sendable {
                         throw Failure(
                             .invalidTransactionState,
                             visibility.includes(.transactionalID(owner))
-                                ? "the transaction is that of '\(owner)'; abort all of it: millrace transaction abort \(owner)"
+                                ? "the transaction belongs to '\(owner)'; abort all of it: millrace transaction abort \(owner)"
                                 : "a coordinator manages this transaction; ask a user who may see it to run: millrace transaction abort"
                         )
                     }

@@ -130,7 +130,7 @@ extension ClusterTests {
                 #expect(older.body["nextBeforeOffset"] as? String == "\(changes[1].offset)")
                 try await cluster.kill(
                     try #require(try cluster.nodes().first { $0.role == "controller" }).id)
-                #expect(try await health().sentence.hasPrefix("No controller leads"))
+                #expect(try await health().sentence.hasPrefix("No active controller"))
             }
         }
 

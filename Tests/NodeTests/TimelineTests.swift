@@ -124,7 +124,7 @@ import Testing
                 "config: Config key.password of the cluster was changed",
                 "broker: Broker 2 was cordoned",
                 "config: Config retention.ms of topic t was set to 5",
-                "disk: Partition t-0 is offline on broker 1, for a failed disk or damaged records; "
+                "disk: Partition t-0 is offline on broker 1 because of a failed disk or corrupt records; "
                     + "partition t-0 has no leader",
                 "controller: Controller 101 was elected in epoch 4; the quorum's voters are now "
                     + "controllers 101, 102",

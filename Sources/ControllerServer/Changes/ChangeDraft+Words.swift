@@ -2,10 +2,10 @@ import Essentials
 import Metadata
 
 extension ChangeDraft {
-    /// So many events, topics or nodes are named in one sentence.
+    /// The limit on events or topics named in one message.
     private static let maxNamed = 3
 
-    /// - Parameter name: that of a topic.
+    /// - Parameter name: returns a topic's name.
     func change(naming name: (TopicID) -> String) -> ClusterChange? {
         guard let kind else { return nil }
         var clauses = events.prefix(Self.maxNamed).map(\.words)
@@ -43,19 +43,20 @@ extension ChangeDraft {
         case .added: return "\(subject) \(isOne ? "was" : "were") added"
         case .offline:
             return
-                "\(subject) \(isOrAre) offline on \(brokers), for a failed disk or damaged records"
-        case .moving: return "\(subject) began to move to other brokers"
-        case .moved: return "\(subject) \(hasOrHave) stopped moving"
-        case .pinned: return "\(subject) \(isOrAre) pinned to the present replicas"
+                "\(subject) \(isOrAre) offline on \(brokers) because of a failed disk or corrupt records"
+        case .moving: return "reassignment of \(subject) started"
+        case .moved: return "reassignment of \(subject) ended"
+        case .pinned: return "\(subject) \(isOrAre) pinned to the current replicas"
         case .released: return "\(subject) \(isOrAre) no longer pinned"
         case .unclean:
-            return "\(subject) \(isOrAre) led by \(brokers), where committed records may be missing"
+            return
+                "\(subject) \(isOrAre) led by \(brokers) after an unclean election, and committed records may be lost"
         case .leaderless: return "\(subject) \(hasOrHave) no leader"
         case .elected:
-            // An event in the same sentence is the reason already.
+            // An event in the same message already gives the reason.
             let reason =
                 events.isEmpty && affected.reasons.count == 1 ? affected.reasons.first : nil
-            return (isOne ? "\(subject) is led by \(brokers) now" : "\(subject) got new leaders")
+            return (isOne ? "\(subject) is now led by \(brokers)" : "\(subject) got new leaders")
                 + (reason.flatMap(Self.words).map { ", \($0)" } ?? "")
         case .outOfSync: return "\(subject) \(isOrAre) not in sync on \(brokers)"
         case .inSync: return "\(subject) \(hasOrHave) all replicas in sync again"
@@ -64,16 +65,16 @@ extension ChangeDraft {
 
     private static func words(for reason: ElectionReason) -> String? {
         switch reason {
-        case .brokerFenced: "as a broker was fenced"
-        case .brokerStopped: "as a broker is shutting down"
-        case .brokerRestarted: "as a broker has started anew"
-        case .brokerReturned: "as a broker is back"
-        case .replicaOnline: "as a replica can be used again"
-        case .preferred: "as the preferred replica is in sync"
-        case .requested: "as an operator asked for it"
-        case .restored: "after the metadata were restored"
-        case .leaderUnreachable: "as the other brokers can't reach the former leader"
-        // Another part of the sentence tells of these.
+        case .brokerFenced: "because a broker was fenced"
+        case .brokerStopped: "because a broker is shutting down"
+        case .brokerRestarted: "because a broker restarted"
+        case .brokerReturned: "because a broker is back"
+        case .replicaOnline: "because a replica is back online"
+        case .preferred: "because the preferred replica is in sync"
+        case .requested: "at an operator's request"
+        case .restored: "after the metadata was restored"
+        case .leaderUnreachable: "because the other brokers cannot reach the former leader"
+        // Another clause of the message covers these.
         case .replicaOffline, .reassigned, .unclean: nil
         }
     }

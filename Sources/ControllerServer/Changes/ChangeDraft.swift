@@ -4,9 +4,9 @@ import HashTreeCollections
 import Metadata
 import SwiftProtobuf
 
-/// What one batch of the metadata log, or a row of like ones, has decided; `ChangeDraft+Words` says it in a sentence.
+/// Collects the effects of one metadata batch, or of a run of similar batches, into a `ClusterChange`.
 struct ChangeDraft: Sendable {
-    /// Something that is told by itself.
+    /// A change that gets its own clause.
     struct Event: Sendable {
         var kind: ClusterChange.Kind
         var words: String
@@ -15,7 +15,7 @@ struct ChangeDraft: Sendable {
         var isTrouble = false
     }
 
-    /// What happens to so many partitions at once that they are counted; in the order in which it is told.
+    /// A change to partitions, which are counted instead of listed; in the order of the message.
     enum Effect: Hashable, Comparable, Sendable {
         case added
         case offline
@@ -30,10 +30,9 @@ struct ChangeDraft: Sendable {
         case inSync
     }
 
-    /// The partitions with one effect.
     struct Partitions: Sendable {
         var ids: Set<TopicPartition> = []
-        /// The new leaders, or the brokers whose replicas are offline, out of sync or to come.
+        /// The new leaders, or the brokers whose replicas are offline or out of sync.
         var brokers: Set<NodeID> = []
         var reasons: Set<ElectionReason> = []
     }
@@ -44,11 +43,11 @@ struct ChangeDraft: Sendable {
     private(set) var events: [Event] = []
     private(set) var created: [TopicID] = []
     private(set) var deleted: [TopicID] = []
-    /// Of the topics that were created.
+    /// The partition count of the created topics.
     private(set) var newPartitions = 0
     private(set) var partitions: [Effect: Partitions] = [:]
 
-    /// Batches that are further apart are never one change.
+    /// Batches further apart than this are never merged.
     private static let maxGapMilliseconds: Int64 = 5_000
 
     init(offset: Offset, timestamp: Int64) {
@@ -57,7 +56,7 @@ struct ChangeDraft: Sendable {
         firstTimestamp = timestamp
     }
 
-    /// `nil` if there is nothing to tell.
+    /// `nil` if there is nothing to report.
     var kind: ClusterChange.Kind? {
         if !created.isEmpty || !deleted.isEmpty || partitions[.added] != nil { return .topic }
         if let event = events.first { return event.kind }
@@ -65,13 +64,13 @@ struct ChangeDraft: Sendable {
     }
 
     var isTrouble: Bool {
-        // Whether it is trouble that replicas have left with their broker depends on why the broker has.
+        // If replicas left the ISR with their broker, the broker's event decides whether that is a problem.
         let effects: [Effect] =
             [.offline, .unclean, .leaderless] + (events.isEmpty ? [.outOfSync] : [])
         return events.contains(where: \.isTrouble) || effects.contains { partitions[$0] != nil }
     }
 
-    /// Takes in the batch before, if that is more of the same; returns whether it has.
+    /// Merges the preceding batch if it is similar and recent; returns whether it did.
     mutating func absorb(earlier: ChangeDraft) -> Bool {
         guard events.isEmpty, earlier.events.isEmpty, created.isEmpty == earlier.created.isEmpty,
             deleted.isEmpty == earlier.deleted.isEmpty, kind == earlier.kind,
@@ -92,7 +91,7 @@ struct ChangeDraft: Sendable {
 
     // MARK: Records
 
-    /// Takes one of the quorum's own records, as `MetadataLogEntry` has it.
+    /// Adds a control record of the quorum, in the form of `MetadataLogEntry`.
     mutating func take(control type: String, json: String, epoch: LeaderEpoch) {
         guard let fields = try? Google_Protobuf_Struct(jsonString: json) else { return }
         func id(_ value: Google_Protobuf_Value?) -> NodeID? {
@@ -106,7 +105,7 @@ struct ChangeDraft: Sendable {
         }
     }
 
-    /// - Parameter image: the metadata as they are now, by which a record's in-sync replicas are all or too few.
+    /// - Parameter image: the current metadata, whose replica lists show whether a record's ISR is complete.
     mutating func take(_ record: MetadataRecord, image: MetadataImage) {
         switch record {
         case .featureLevel(let name, let level):
@@ -119,7 +118,7 @@ struct ChangeDraft: Sendable {
         case .partition(let id, _):
             if created.last == id.topic { newPartitions += 1 } else { note(.added, id) }
         case .partitionChange(let change): take(change, now: image.partition(change.id))
-        // The configs that a topic is made with are part of its creation.
+        // A topic's initial configs are part of its creation.
         case .config(let change): if created.isEmpty { take(change) }
         case .access(.saltKey): break
         case .access(let change): tell(.access, Self.words(for: change))
@@ -141,12 +140,12 @@ struct ChangeDraft: Sendable {
     private mutating func take(_ change: BrokerChange) {
         let id = change.id
         if change.fenced == true {
-            // A broker that stops in order has given up its partitions before.
+            // After a controlled shutdown the broker has no partitions left to lose.
             tell(.broker, "broker \(id) was fenced", node: id, isTrouble: !partitions.isEmpty)
         } else if change.inControlledShutdown == true {
             tell(.broker, "broker \(id) is shutting down", node: id)
         } else if change.fenced == false {
-            tell(.broker, "broker \(id) serves", node: id)
+            tell(.broker, "broker \(id) was unfenced", node: id)
         }
     }
 
@@ -168,7 +167,7 @@ struct ChangeDraft: Sendable {
             if let reason = change.electionReason { partitions[effect]?.reasons.insert(reason) }
         case .none?: note(.leaderless, id)
         case nil:
-            // A record has the new in-sync replicas alone, so it does not show who came or went.
+            // A record has only the new ISR, not which replicas joined or left.
             guard let isr = change.isr, change.replicas == nil, let state else { return }
             if isr.count >= state.finalReplicas.count {
                 note(.inSync, id)
@@ -179,11 +178,11 @@ struct ChangeDraft: Sendable {
     }
 
     private mutating func take(_ change: ConfigChange) {
-        // No config that lives in the metadata is a secret today; one that is named like one is never shown.
+        // No config in the metadata is secret today, but one that is named like a secret is never shown.
         let isSecret = change.name.contains("password") || change.name.contains("secret")
         let what =
             change.value.map { isSecret ? "was changed" : "was set to \($0.shortened)" }
-            ?? "is back at its default"
+            ?? "was reset to its default"
         switch change.resource {
         case .topic(let name):
             events.append(
@@ -201,7 +200,7 @@ struct ChangeDraft: Sendable {
     private static func words(for change: AccessChange) -> String {
         switch change {
         case .rule(let rule, let exists):
-            "an access rule was \(exists ? "added" : "removed"): \(rule.arguments)"
+            "an ACL was \(exists ? "added" : "removed"): \(rule.arguments)"
         case .quota: "the quota \(change)"
         case .credential, .roles, .saltKey: "\(change)"
         }

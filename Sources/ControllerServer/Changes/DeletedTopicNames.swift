@@ -1,7 +1,7 @@
 import DequeModule
 import Essentials
 
-/// The names of the topics that were deleted last, in memory only: the metadata keep no more than their ids.
+/// The names of recently deleted topics, in memory only, since the metadata keeps just their ids.
 struct DeletedTopicNames: Sendable {
     private(set) var byID: [TopicID: String] = [:]
     private var order = Deque<TopicID>()

@@ -3,34 +3,34 @@ import HashTreeCollections
 import Metadata
 import Quorum
 
-/// Something that has happened to the cluster, for people.
+/// A human-readable cluster event, as `millrace cluster changes` lists it.
 struct ClusterChange: Equatable, Sendable {
     enum Kind: String, Sendable {
         case controller, broker, disk, topic, partition, config, access, feature
     }
 
-    /// Of its first record in the metadata log.
+    /// The offset of its first record in the metadata log.
     var offset: Offset
-    /// Of its last record, in milliseconds since 1970.
+    /// The time of its last record, in milliseconds since 1970.
     var timestamp: Int64
     var kind: Kind
     var sentence: String
     var topic: String?
     var node: NodeID?
-    /// Something was lost or failed.
+    /// Whether something failed or was lost.
     var isTrouble = false
 }
 
-/// Makes changes of the metadata log, which it is given from its end backwards.
+/// Builds cluster changes from the metadata log, which is read backwards from its end.
 ///
-/// Each batch is one change. Batches of the same sort that follow one another closely are one, too, so that a thousand new
-/// topics do not hide what came before them.
+/// Each batch is one change. Similar batches in quick succession are merged, so that a thousand new topics do not hide
+/// earlier events.
 struct Timeline: Sendable {
-    /// The metadata as they are now.
+    /// The current metadata.
     private let image: MetadataImage
-    /// Of topics that are gone.
+    /// The names of deleted topics.
     private var names: [TopicID: String]
-    /// The newest first.
+    /// Newest first.
     private var drafts: [ChangeDraft] = []
 
     init(image: MetadataImage, deletedNames: [TopicID: String]) {
@@ -38,10 +38,10 @@ struct Timeline: Sendable {
         names = deletedNames
     }
 
-    /// How many changes there are; the oldest may yet grow.
+    /// The number of changes; the oldest may still absorb earlier batches.
     var count: Int { drafts.count }
 
-    /// Takes whole batches, in their order, that lie just before all that it has.
+    /// Adds whole batches, in log order, that directly precede those added so far.
     mutating func prepend(_ entries: [MetadataLogEntry]) {
         var batches: [ChangeDraft] = []
         for entry in entries {
@@ -52,7 +52,7 @@ struct Timeline: Sendable {
             case .control(let type, let json):
                 batches[batches.count - 1].take(control: type, json: json, epoch: entry.epoch)
             case .record(let bytes):
-                // A committed record that can't be read stops the controller, which then answers nobody.
+                // An undecodable committed record stops the controller, so this is not expected.
                 guard let record = try? MetadataRecord(decoding: bytes) else { continue }
                 if case .topic(let id, let name, _, _) = record { names[id] = name }
                 batches[batches.count - 1].take(record, image: image)
@@ -65,7 +65,7 @@ struct Timeline: Sendable {
         }
     }
 
-    /// The newest first.
+    /// Returns the changes, newest first.
     func changes(limit: Int) -> [ClusterChange] {
         drafts.prefix(limit).compactMap { draft in
             draft.change { image.topics[$0]?.name ?? names[$0] ?? "\($0)" }

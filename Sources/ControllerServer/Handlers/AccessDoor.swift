@@ -8,7 +8,7 @@ import Metadata
 package import NodeCore
 package import RPC
 
-/// `millrace.v1.Access`, as far as a broker does more than pass calls on.
+/// Handles the methods of `millrace.v1.Access` that a broker does more for than forward.
 package enum AccessDoor {
     package static func register(
         _ security: NodeSecurity, cluster: ClusterService, spread: MetadataSpread,
@@ -19,7 +19,7 @@ package enum AccessDoor {
             (request: WireAlterAccessRequest, context) in
             let answer: WireAlterAccessResponse = try await cluster.send(
                 request, to: context.path, timeout: .seconds(10), for: context.caller)
-            // A client that is refused does not try again, so a new user or rule has to be known everywhere.
+            // Clients do not retry a denied request, so wait until every broker has the new user or ACL.
             await spread.untilAllKnow()
             return answer
         }
@@ -63,7 +63,7 @@ package enum AccessDoor {
             }
             return answer
         }
-        // Strangers may call this, so it takes no more than an empty request needs.
+        // X1: unauthenticated clients may call this, so the size limit only fits an empty request.
         router.serve(MethodPath.access + "DescribeCaller", maxRequestBytes: 4_096) {
             call throws(Failure) in
             _ = try call.decode(WireDescribeCallerRequest.self)
@@ -104,13 +104,13 @@ extension AdminDoor {
             admin.decide(call, validateOnly: request.validateOnly) { state, _ throws(Failure) in
                 try state.alterAccess(changes, saltKey: .random(count: 32))
             }
-        } answer: { _ in
+        } response: { _ in
             WireAlterAccessResponse()
         },
         AdminMethod("Access/DescribeAccess") {
             (_: WireDescribeAccessRequest, admin, call: ServiceCall<AccessImage>) in
             admin.read(call) { $0.access }
-        } answer: {
+        } response: {
             WireDescribeAccessResponse($0)
         },
     ]

@@ -10,7 +10,7 @@ extension AdminDoor {
         AdminMethod("Admin/DescribeCluster") {
             (_: WireDescribeClusterRequest, admin, call: ServiceCall<ClusterMembers>) in
             admin.describeCluster(call)
-        } answer: { members in
+        } response: { members in
             var answer = WireDescribeClusterResponse()
             answer.clusterID = members.clusterID
             answer.activeController = members.activeController.rawValue
@@ -29,10 +29,10 @@ extension AdminDoor {
             (request: WireUnregisterBrokerRequest, admin, call: ServiceCall<Void>)
                 throws(Failure) in
             guard request.hasID else {
-                throw Failure(.invalidRequest, "say which broker: `id` is missing")
+                throw Failure(.invalidRequest, "the broker's `id` is required")
             }
             admin.unregisterBroker(NodeID(request.id), call)
-        } answer: { _ in
+        } response: { _ in
             WireUnregisterBrokerResponse()
         },
     ]
@@ -41,7 +41,7 @@ extension AdminDoor {
         AdminMethod("Admin/DescribeFeatures") {
             (_: WireDescribeFeaturesRequest, admin, call: ServiceCall<[FeatureDescription]>) in
             admin.describeFeatures(call)
-        } answer: { features in
+        } response: { features in
             var answer = WireDescribeFeaturesResponse()
             answer.features = features.map { WireFeatureDescription($0) }
             return answer
@@ -51,13 +51,13 @@ extension AdminDoor {
                 throws(Failure) in
             guard !request.updates.isEmpty else {
                 throw Failure(
-                    .invalidRequest, "say which features to update: `updates` is empty")
+                    .invalidRequest, "`updates` must name at least one feature")
             }
             let updates = request.updates.map {
                 FeatureUpdate(name: $0.name, level: $0.hasLevel ? $0.level : nil)
             }
             admin.updateFeatures(updates, validateOnly: request.validateOnly, call)
-        } answer: { features in
+        } response: { features in
             var answer = WireUpdateFeaturesResponse()
             answer.features = features.map { WireFeatureDescription($0) }
             return answer

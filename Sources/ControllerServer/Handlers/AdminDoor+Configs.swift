@@ -12,12 +12,12 @@ extension AdminDoor {
             var alterations: [ConfigAlteration] = []
             for change in request.changes { alterations.append(try ConfigAlteration(change)) }
             guard !alterations.isEmpty else {
-                throw Failure(.invalidRequest, "say what to change: `changes` is empty")
+                throw Failure(.invalidRequest, "`changes` must not be empty")
             }
             admin.alterConfigs(
                 of: resource, alterations, validateOnly: request.validateOnly,
                 isForced: request.force, call)
-        } answer: { _ in
+        } response: { _ in
             WireAlterConfigsResponse()
         },
         AdminMethod("Admin/DescribeConfigs") {
@@ -25,7 +25,7 @@ extension AdminDoor {
                 throws(Failure) in
             let resource = try ConfigResource(request.resourceType, request.resourceName)
             admin.describeConfigs(of: resource, names: request.names.withoutRepetition { $0 }, call)
-        } answer: { entries in
+        } response: { entries in
             var answer = WireDescribeConfigsResponse()
             answer.entries = entries.map { WireConfigEntry($0) }
             return answer
@@ -42,13 +42,14 @@ extension ConfigResource {
             guard let id = Int32(name) else {
                 throw Failure(
                     .invalidRequest,
-                    "'\(name)' is no broker id; for what all brokers do, use the cluster's configs")
+                    "'\(name)' is not a broker id; to configure all brokers, use the cluster's configs"
+                )
             }
             self = .broker(NodeID(id))
         case .cluster:
             guard name.isEmpty else {
                 throw Failure(
-                    .invalidRequest, "the cluster has no name here, but '\(name)' was given")
+                    .invalidRequest, "`resource_name` must be empty for the cluster, not '\(name)'")
             }
             self = .clusterDefault
         case .unspecified, .UNRECOGNIZED:
@@ -69,7 +70,7 @@ extension ConfigAlteration {
             case .UNRECOGNIZED(let number):
                 throw Failure(
                     .invalidRequest,
-                    "there is no operation \(number) on configs; this release is older than the caller"
+                    "unknown config operation \(number); the client is newer than this node"
                 )
             }
         self.init(name: wire.name, operation: operation)

@@ -9,7 +9,7 @@ extension AdminDoor {
             (request: WireDescribeLoadRequest, admin, call: ServiceCall<LoadDescription>) in
             admin.describeLoad(
                 partitions: Int(request.partitions), topics: Set(request.topics), call)
-        } answer: { load in
+        } response: { load in
             WireDescribeLoadResponse(load)
         },
         AdminMethod("Admin/PlanDrain") {
@@ -18,10 +18,10 @@ extension AdminDoor {
                 call: ServiceCall<[ReassignmentPlanner.Move]>
             ) throws(Failure) in
             guard !request.brokers.isEmpty else {
-                throw Failure(.invalidRequest, "name the `brokers` that are to be emptied")
+                throw Failure(.invalidRequest, "`brokers` must name at least one broker to drain")
             }
             admin.planDrain(of: Set(request.brokers.map { NodeID($0) }), call)
-        } answer: { moves in
+        } response: { moves in
             var answer = WirePlanDrainResponse()
             answer.moves = moves.map { move in
                 var wire = WirePlanDrainResponse.Move()

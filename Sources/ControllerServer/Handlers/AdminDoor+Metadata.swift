@@ -14,10 +14,10 @@ extension AdminDoor {
             guard request.path.isEmpty || request.path.hasPrefix("/") else {
                 throw Failure(
                     .invalidRequest,
-                    "a path begins with '/': /\(request.path) instead of \(request.path)")
+                    "the path must start with '/': /\(request.path) instead of \(request.path)")
             }
             admin.showMetadata(at: request.path.isEmpty ? "/" : request.path, call)
-        } answer: { excerpt in
+        } response: { excerpt in
             var answer = WireShowMetadataResponse()
             answer.path = excerpt.path
             answer.offset = excerpt.offset.rawValue
@@ -32,7 +32,7 @@ extension AdminDoor {
             admin.describeChanges(
                 before: request.hasBeforeOffset ? Offset(request.beforeOffset) : .max,
                 maxChanges: Int(request.maxChanges), call)
-        } answer: { page in
+        } response: { page in
             var answer = WireDescribeChangesResponse()
             answer.changes = page.changes.map { change in
                 var wire = WireClusterChange()
@@ -53,7 +53,7 @@ extension AdminDoor {
             admin.dumpMetadata(
                 from: request.hasFromOffset ? Offset(request.fromOffset) : nil,
                 maxRecords: Int(request.maxRecords), call)
-        } answer: { page in
+        } response: { page in
             var answer = WireDumpMetadataResponse()
             answer.records = page.entries.map { WireDumpedRecord($0) }
             answer.nextOffset = page.nextOffset.rawValue
@@ -80,8 +80,8 @@ extension WireDumpedRecord {
                 type = record.typeName
                 value = record.json
             } catch {
-                // A committed record that can't be read stops a node. Whoever looks for the reason has to get
-                // the records around it, so the answer must not fail as well.
+                // An undecodable committed record stops a node. The dump must still succeed, so that the operator can
+                // inspect the records around it.
                 type = "unreadable"
                 value = "{}"
             }

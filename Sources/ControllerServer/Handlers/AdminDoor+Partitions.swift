@@ -17,7 +17,7 @@ extension AdminDoor {
                     pinning: try ReassignmentRequest.Pinning(wish.pinning))
             }
             admin.reassign(wishes, validateOnly: request.validateOnly, call)
-        } answer: { outcomes in
+        } response: { outcomes in
             var answer = WireAlterPartitionReassignmentsResponse()
             var messages = ErrorMessageBudget()
             answer.results = outcomes.map { outcome in
@@ -37,7 +37,7 @@ extension AdminDoor {
                 request: WireElectLeadersRequest, admin, call: ServiceCall<[ElectionOutcome]>
             ) throws(Failure) in
             admin.electLeaders(try ElectionRequest(request), call)
-        } answer: { outcomes in
+        } response: { outcomes in
             var answer = WireElectLeadersResponse()
             var messages = ErrorMessageBudget()
             answer.results = outcomes.map { outcome in
@@ -64,7 +64,7 @@ extension ReassignmentRequest.Pinning {
         case .release: self = .release
         case .UNRECOGNIZED(let number):
             throw Failure(
-                .invalidRequest, "there is no pinning \(number); use PIN, KEEP or UNPIN")
+                .invalidRequest, "unknown pinning \(number); use PIN, KEEP or UNPIN")
         }
     }
 }
@@ -77,7 +77,7 @@ extension ElectionRequest {
         case .preferred: kind = .preferred
         case .unclean: kind = .unclean
         case .UNRECOGNIZED(let number):
-            throw Failure(.invalidRequest, "there is no election of type \(number)")
+            throw Failure(.invalidRequest, "unknown election type \(number)")
         }
         self.init(
             kind: kind,
@@ -89,9 +89,9 @@ extension ElectionRequest {
                 NodeID(end.brokerID)] = LogEnd(
                     epoch: LeaderEpoch(end.lastLeaderEpoch), offset: Offset(end.logEndOffset))
         }
-        // Nothing named is everything, which nobody may ask for by an empty list of partitions.
+        // An empty list means all partitions, which a request that names topics must not select by accident.
         guard !partitions.isEmpty || wire.topics.isEmpty else {
-            throw Failure(.invalidRequest, "say which partitions of the topics")
+            throw Failure(.invalidRequest, "`topics` must name at least one partition")
         }
     }
 }

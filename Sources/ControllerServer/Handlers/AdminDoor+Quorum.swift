@@ -10,13 +10,13 @@ extension AdminDoor {
         AdminMethod("Quorum/DescribeQuorum") {
             (_: WireDescribeQuorumRequest, admin, call: ServiceCall<QuorumDescription>) in
             admin.describeQuorum(call)
-        } answer: {
+        } response: {
             WireDescribeQuorumResponse($0)
         },
         AdminMethod("Quorum/AddVoter") {
             (request: WireAddVoterRequest, admin, call: ServiceCall<[Voter]>) throws(Failure) in
             try addVoter(request, isDryRun: false, admin, call)
-        } answer: { voters in
+        } response: { voters in
             var answer = WireAddVoterResponse()
             answer.voters = voters.map { WireQuorumReplica($0) }
             return answer
@@ -25,7 +25,7 @@ extension AdminDoor {
             (request: WireRemoveVoterRequest, admin, call: ServiceCall<[Voter]>)
                 throws(Failure) in
             try removeVoter(request, isDryRun: false, admin, call)
-        } answer: { voters in
+        } response: { voters in
             var answer = WireRemoveVoterResponse()
             answer.voters = voters.map { WireQuorumReplica($0) }
             return answer
@@ -36,9 +36,9 @@ extension AdminDoor {
             switch request.change {
             case .add(let add): try addVoter(add, isDryRun: true, admin, call)
             case .remove(let remove): try removeVoter(remove, isDryRun: true, admin, call)
-            case nil: throw Failure(.invalidRequest, "say which change: `add` or `remove`")
+            case nil: throw Failure(.invalidRequest, "either `add` or `remove` is required")
             }
-        } answer: { voters in
+        } response: { voters in
             var answer = WireValidateVoterChangeResponse()
             answer.voters = voters.map { WireQuorumReplica($0) }
             return answer
@@ -49,7 +49,7 @@ extension AdminDoor {
                 call: ServiceCall<(leader: NodeID, epoch: LeaderEpoch)>
             ) in
             admin.transferLeadership(to: request.hasTo ? NodeID(request.to) : nil, call)
-        } answer: { elected in
+        } response: { elected in
             var answer = WireTransferLeadershipResponse()
             answer.leaderID = elected.leader.rawValue
             answer.leaderEpoch = elected.epoch.rawValue
@@ -62,7 +62,7 @@ extension AdminDoor {
         _ call: ServiceCall<[Voter]>
     ) throws(Failure) {
         guard request.hasID else {
-            throw Failure(.invalidRequest, "say which controller: `id` is missing")
+            throw Failure(.invalidRequest, "the controller's `id` is required")
         }
         admin.addVoter(
             NodeID(request.id), directory: try directoryID(request.directoryID),
@@ -75,20 +75,19 @@ extension AdminDoor {
         _ call: ServiceCall<[Voter]>
     ) throws(Failure) {
         guard request.hasID else {
-            throw Failure(.invalidRequest, "say which controller: `id` is missing")
+            throw Failure(.invalidRequest, "the controller's `id` is required")
         }
         admin.removeVoter(
             NodeID(request.id), directory: try directoryID(request.directoryID),
             options: VoterChangeOptions(isForced: request.force, isDryRun: isDryRun), call)
     }
 
-    /// - Returns: `nil` for an empty text.
     private static func directoryID(_ text: String) throws(Failure) -> DirectoryID? {
         if text.isEmpty { return nil }
         guard let id = DirectoryID(text), id != .zero else {
             throw Failure(
                 .invalidRequest,
-                "directory_id '\(text)' is none; `millrace storage info` shows it on the node itself"
+                "invalid directory_id '\(text)'; run `millrace storage info` on that node to see it"
             )
         }
         return id

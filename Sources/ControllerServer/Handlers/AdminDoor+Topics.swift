@@ -15,7 +15,7 @@ extension AdminDoor {
                 replicationFactor: Int(request.replicationFactor), configs: request.configs,
                 assignments: request.assignments.map { $0.replicas.map { NodeID($0) } })
             admin.createTopic(topic, validateOnly: request.validateOnly, call)
-        } answer: { created in
+        } response: { created in
             var answer = WireCreateTopicResponse()
             answer.name = created.name
             answer.topicID = created.id == .zero ? "" : created.id.description
@@ -29,7 +29,7 @@ extension AdminDoor {
                 name: request.name, partitions: Int(request.partitions),
                 assignments: request.assignments.map { $0.replicas.map { NodeID($0) } })
             admin.createPartitions(growth, validateOnly: request.validateOnly, call)
-        } answer: { grown in
+        } response: { grown in
             var answer = WireCreatePartitionsResponse()
             answer.partitions = Int32(grown.partitions)
             answer.created = Int32(grown.created)
@@ -39,7 +39,7 @@ extension AdminDoor {
             (request: WireDeleteTopicRequest, admin, call: ServiceCall<TopicID>)
                 throws(Failure) in
             admin.deleteTopic(named: request.name, id: try topicID(request.topicID), call)
-        } answer: { id in
+        } response: { id in
             var answer = WireDeleteTopicResponse()
             answer.topicID = id.description
             return answer
@@ -49,18 +49,17 @@ extension AdminDoor {
                 throws(Failure) in
             admin.restoreTopic(
                 try LostTopic(request), validateOnly: request.validateOnly, call)
-        } answer: {
+        } response: {
             WireRestoreTopicResponse($0)
         },
     ]
 
-    /// - Returns: `nil` for an empty text.
     fileprivate static func topicID(
         _ text: String, _ field: String = "topic_id"
     ) throws(Failure) -> TopicID? {
         if text.isEmpty { return nil }
         guard let id = TopicID(text), id != .zero else {
-            throw Failure(.invalidRequest, "\(field) '\(text)' is not an id")
+            throw Failure(.invalidRequest, "\(field) '\(text)' is not a valid id")
         }
         return id
     }
@@ -69,7 +68,7 @@ extension AdminDoor {
 extension LostTopic {
     fileprivate init(_ wire: WireRestoreTopicRequest) throws(Failure) {
         guard let id = try AdminDoor.topicID(wire.topicID) else {
-            throw Failure(.invalidRequest, "say which topic: `topic_id` is missing")
+            throw Failure(.invalidRequest, "`topic_id` is required")
         }
         self.init(
             id: id, name: wire.name,

@@ -5,11 +5,8 @@ package import NodeCore
 package import RPC
 import SwiftProtobuf
 
-/// `millrace.v1.Admin` and `millrace.v1.Quorum`, as far as only the active controller can answer.
-///
-/// Every controller serves them, and passes them on while it is not the active one. Brokers pass them on too.
+/// Handles the `millrace.v1` methods that the active controller serves; brokers and standby controllers forward them.
 package struct AdminDoor: Sendable {
-    /// All these methods; what each does is in the extension that lists it.
     static let methods =
         topics + partitions + configs + features + cluster + load + quorum + metadata + access
 
@@ -25,7 +22,8 @@ package struct AdminDoor: Sendable {
         for method in Self.methods {
             router.serve(method.path) { call throws(Failure) in
                 let decoded = try method.decode(call)
-                // The node that has forwarded a call has authorized it, and written it to its audit log.
+                // X6: the node that the client called authorizes. A forwarding node has done so, and has audited the
+                // call.
                 if !call.caller.isNode || !call.isPassedOn {
                     try admin.authorize(request: decoded.request, of: call.caller)
                 }
@@ -40,7 +38,7 @@ package struct AdminDoor: Sendable {
         }
     }
 
-    /// Registers all these methods on a broker, which authorizes each call and forwards it.
+    /// Registers the methods on a broker, which authorizes each call and forwards it.
     package static func forward(
         _ cluster: ClusterService, by forwarder: ActiveControllerForwarder, in router: inout Router
     ) {
@@ -52,7 +50,7 @@ package struct AdminDoor: Sendable {
         }
     }
 
-    /// Serves the call on the active controller; elsewhere passes it on, once.
+    /// Serves the call if this is the active controller; otherwise forwards it, at most once.
     private func answer(_ call: ServerCall, _ method: AdminMethod.Decoded) {
         let serveHere: @Sendable () -> Bool = {
             guard admin.isActive else { return false }
@@ -67,22 +65,21 @@ package struct AdminDoor: Sendable {
         }
     }
 
-    /// Takes a call that nothing came of, because this node leads no more, to whoever leads now.
+    /// Redispatches a call that had no effect because this node lost the leadership.
     private func retry(_ call: ServerCall, _ method: AdminMethod.Decoded, after error: Failure) {
         guard error.code == .notController else { return call.fail(error) }
-        // This node may be told of the end of its leadership only after this call has failed of it.
+        // The call may fail before this node is notified that its leadership has ended.
         call.eventLoop.execute {
             if admin.isActive { call.fail(error) } else { answer(call, method) }
         }
     }
 }
 
-/// One method that only the active controller answers, and any node takes.
+/// A method that any node accepts and only the active controller serves.
 struct AdminMethod: Sendable {
-    /// One call whose request was read.
     fileprivate struct Decoded: Sendable {
         let request: any AdminRequest
-        /// Has the active controller answer the call, or tells why it can't.
+        /// Serves the call on the active controller; `failed` receives the service's error.
         let serve: @Sendable (AdminService, _ failed: @escaping (Failure) -> Void) -> Void
     }
 
@@ -90,26 +87,26 @@ struct AdminMethod: Sendable {
     fileprivate let decode: @Sendable (ServerCall) throws(Failure) -> Decoded
 
     /// - Parameters:
-    ///   - name: `Service/Method` of `millrace.v1`.
-    ///   - ask: decodes the request and calls the service; throws if the request makes no sense.
-    ///   - answer: encodes what the service answers.
-    init<Request: AdminRequest, Answer, Response: Message>(
+    ///   - name: `Service/Method` in `millrace.v1`.
+    ///   - invoke: validates the request and calls the service.
+    ///   - response: encodes the service's result.
+    init<Request: AdminRequest, Output, Response: Message>(
         _ name: String,
-        _ ask:
-            @escaping @Sendable (Request, AdminService, ServiceCall<Answer>) throws(Failure) ->
+        _ invoke:
+            @escaping @Sendable (Request, AdminService, ServiceCall<Output>) throws(Failure) ->
             Void,
-        answer: @escaping @Sendable (Answer) -> Response
+        response: @escaping @Sendable (Output) -> Response
     ) {
         path = "/millrace.v1." + name
         decode = { call throws(Failure) in
             let request = try call.decode(Request.self)
             return Decoded(request: request) { admin, failed in
                 do throws(Failure) {
-                    try ask(
+                    try invoke(
                         request, admin,
                         call.forService { result in
                             switch result {
-                            case .success(let value): call.respond(answer(value))
+                            case .success(let value): call.respond(response(value))
                             case .failure(let error): failed(error)
                             }
                         })

@@ -5,7 +5,7 @@ import PeerProtos
 package import RPC
 import SwiftProtobuf
 
-/// `millrace.internal.v1.Controller`: what brokers ask of the active controller.
+/// Handles `millrace.internal.v1.Controller`, the requests of brokers to the active controller.
 package enum ControllerDoor {
     package static func register(_ controller: ControllerService, in router: inout Router) {
         router.serve(MethodPath.registerBroker) { call throws(Failure) in

@@ -7,17 +7,16 @@ import NodeCore
 import RPC
 import Replicas
 
-/// `millrace.v1.Admin/DescribeHealth`, for a caller that can reach one broker only, as a browser can.
+/// Handles `millrace.v1.Admin/DescribeHealth`, for clients such as browsers that can reach only one broker.
 ///
-/// The broker asks all nodes how they are, and judges by its own metadata, so that it answers without a controller, too.
+/// The broker queries every node and uses its own metadata, so it can respond without an active controller.
 struct HealthDoor: Sendable {
     let node: NodeService
     let peers: BrokerPeers
     let forwarder: ActiveControllerForwarder
-    /// A voter that the quorum's leader has not heard from for longer does not count.
+    /// A voter that has not fetched from the quorum leader for longer than this counts as down.
     let maxSilence: Duration
 
-    /// How long a node may take to answer.
     private static let patience = Duration.milliseconds(1_500)
 
     func register(in router: inout Router) {
@@ -70,7 +69,7 @@ struct HealthDoor: Sendable {
             timeout: Self.patience)
     }
 
-    /// What the nodes that answer say of themselves, by their ids.
+    /// Returns the reports of the nodes that respond, by node id.
     private func askNodes(
         knownTo own: WireDescribeNodeResponse
     ) async -> [Int32: WireDescribeNodeResponse] {
@@ -91,7 +90,7 @@ struct HealthDoor: Sendable {
 
     /// Returns `nil` if the node does not respond in time.
     ///
-    /// The request's own timeout runs on its connection's event loop, which may be stalled; the control loop bounds it.
+    /// The request's own timeout runs on an event loop that may be stalled, so the control loop enforces it too.
     private func describeNode(_ id: NodeID, host: String, port: Int) async
         -> WireDescribeNodeResponse?
     {
@@ -114,7 +113,7 @@ struct HealthDoor: Sendable {
     ) -> HealthSummary {
         var facts = HealthSummary.Facts()
         facts.controllers = quorum.voters.count
-        // The leader has heard of itself just now, by the clock from which all these times are.
+        // The leader's own entry is the current time on the clock that all these timestamps come from.
         let now = quorum.voters.map(\.lastFetchTimestamp).max() ?? 0
         facts.silentVoters = quorum.voters
             .filter { now &- $0.lastFetchTimestamp > maxSilence.milliseconds }.map(\.id).sorted()
@@ -124,10 +123,14 @@ struct HealthDoor: Sendable {
         facts.partitions = partitions.partitions
         facts.troubled = partitions.troubled
         facts.problems = nodes.flatMap { other in
+            // H1: a node that has not responded is a finding, so the cluster is not reported as healthy.
             let findings =
                 other.reachable
                 ? [HealthFinding](other.findings, problems: other.problems)
-                : [HealthFinding("it does not answer broker \(node.local); see whether it runs")]
+                : [
+                    HealthFinding(
+                        "it does not respond to broker \(node.local); check that it is running")
+                ]
             return findings.map { $0.reported(by: other.role, other.id) }
         }
         return HealthSummary(facts)
@@ -138,17 +141,17 @@ struct HealthDoor: Sendable {
         let names = missing.map { "\($0.id) at \($0.host):\($0.port)" }.joined(separator: ", ")
         let (living, majority) = (voters.count - missing.count, voters.count / 2 + 1)
         return HealthSummary(
-            sentence: "No controller leads, so nothing fails over and nothing can be changed: "
+            sentence: "No active controller, so failover and metadata changes are unavailable: "
                 + "\(living) of \(voters.count) voters are up"
                 + (living >= majority || missing.isEmpty
-                    ? "; if this lasts, see `millrace quorum status` and the controllers' logs"
-                    : ", and \(majority) must be; start controller \(names)"),
+                    ? "; if this persists, see `millrace quorum status` and the controllers' logs"
+                    : ", and \(majority) are needed; start controller \(names)"),
             isGood: false)
     }
 }
 
 extension WireNodeHealth {
-    /// - Parameter safety: `nil` while no controller leads.
+    /// - Parameter safety: `nil` without an active controller.
     fileprivate init(
         _ id: Int32, role: String, _ report: WireDescribeNodeResponse?, safety: HealthVerdict?
     ) {
@@ -160,7 +163,7 @@ extension WireNodeHealth {
         problems = report?.problems ?? []
         findings = report?.findings ?? []
         disks = report?.disks ?? []
-        let safety = safety ?? .bad(reason: "no controller leads, so nothing would fail over")
+        let safety = safety ?? .bad(reason: "there is no active controller to fail over partitions")
         safeToStop = safety == .good
         if case .bad(let reason) = safety { unsafeReason = reason }
     }

@@ -7,14 +7,11 @@ package import RPC
 package import SwiftProtobuf
 import Synchronization
 
-/// Passes gRPC and JSON calls on to the active controller, byte for byte, from any node.
+/// Forwards gRPC and JSON calls unchanged from any node to the active controller.
 ///
-/// `ActiveControllerCalls` says who that is, and for how long a call is tried.
-///
-/// `@unchecked Sendable`: all state is touched on `eventLoop` only.
+/// `ActiveControllerCalls` locates it and retries. `@unchecked Sendable`: all state is confined to `eventLoop`.
 package final class ActiveControllerForwarder: @unchecked Sendable {
-    /// Marks a call that was passed on: a node that is not active refuses it instead of passing it
-    /// on again.
+    /// Marks a forwarded call, which a standby controller rejects instead of forwarding it again.
     package static let header = "millrace-forwarded"
 
     private let calls: ActiveControllerCalls
@@ -23,9 +20,8 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
     private var client: RPCClient?
     private var eventLoop: any EventLoop { calls.eventLoop }
 
-    /// - Parameters:
-    ///   - eventLoop: the control loop.
-    ///   - leader: where the quorum's leader listens, unless that is this node; called on `eventLoop`.
+    /// - Parameter leader: the quorum leader's address, unless it is this node; called on `eventLoop`, the control
+    ///   loop.
     package init(
         eventLoop: any EventLoop, credentials: CallCredentials = CallCredentials(), logger: Logger,
         leader: @escaping () -> Endpoint?
@@ -35,10 +31,10 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         self.logger = logger
     }
 
-    /// Passes the call on and answers it; called on the call's event loop.
+    /// Forwards the call and relays the response; call this on the call's event loop.
     ///
-    /// - Parameter serveHere: called on the control loop before each try; ends the call itself and
-    ///   returns `true` if this node is the active controller now.
+    /// - Parameter serveHere: runs on the control loop before each attempt. If this node is now the active controller,
+    ///   it serves the call and returns `true`.
     package func forward(_ call: ServerCall, orServe serveHere: (@Sendable () -> Bool)? = nil) {
         let loop = call.eventLoop
         loop.preconditionInEventLoop()
@@ -48,7 +44,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
             principal: call.origin.principal)
         let deadline = min(
             calls.deadline(ofCaller: call.deadline), loop.now + TimeAmount(Duration.maxRequestWait))
-        // A call that was cancelled or revoked must not take effect when a controller becomes active later.
+        // X7: a cancelled or revoked call must not take effect when a controller becomes active later.
         let isCancelled = Atomic(false)
         call.onCancel = { isCancelled.store(true, ordering: .relaxed) }
         let isDone: @Sendable () -> Bool = {
@@ -70,12 +66,11 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         if loop.inEventLoop { body() } else { loop.execute(body) }
     }
 
-    // MARK: Calls of this node
+    // MARK: This node's own calls
 
-    /// Calls the active controller, whichever that is by then, and answers on the control loop.
+    /// Calls the active controller from the control loop, and completes there without a task or a thread hop.
     ///
-    /// For whoever lives on the control loop already: no task and no other thread is needed. Unless
-    /// the failure is `isUnprocessed`, the call may have had its effect.
+    /// Unless the failure is `isUnprocessed`, the call may have taken effect.
     func call(
         _ path: String, _ request: ByteBuffer, for principal: Principal? = nil, timeout: Duration,
         completion: @escaping @Sendable (Result<ByteBuffer, Failure>) -> Void
@@ -86,10 +81,10 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
             completion: completion)
     }
 
-    /// Calls the active controller, whichever that is by then, over the same connection.
+    /// Calls the active controller from any task.
     ///
     /// - Parameter principal: the client that is charged for what the call creates.
-    /// - Throws: `Failure`. Unless it is `isUnprocessed`, the call may have had its effect.
+    /// - Throws: `Failure`. Unless it is `isUnprocessed`, the call may have taken effect.
     package func call<Request: Message & Sendable, Answer: Message & Sendable>(
         _ path: String, _ request: Request, returning: Answer.Type = Answer.self,
         for principal: Principal? = nil, timeout: Duration
@@ -131,13 +126,10 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         return new
     }
 
-    /// Ends what still waits for an answer of a leader that has been replaced: its process may be paused, and
-    /// its successor would answer at once.
-    ///
-    /// - Parameter isHere: whether this node leads now.
+    /// Fails the calls in flight to a replaced leader, whose process may be paused while its successor is ready.
     package func leaderChanged(isHere: Bool = false) {
         guard let client else { return }
-        // A leader that steps down answers what it can, so it is given up only when another one is known.
+        // A resigning leader still responds where it can, so keep the connection until another leader is known.
         guard isHere || calls.controller.map({ !client.isConnecting(to: $0) }) ?? false else {
             return
         }
@@ -145,7 +137,7 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
         client.close()
     }
 
-    /// Closes the connection; calls under way fail.
+    /// Closes the connection, which fails the calls in flight.
     package func stop() {
         calls.stop()
         client?.close()
@@ -154,7 +146,6 @@ package final class ActiveControllerForwarder: @unchecked Sendable {
 }
 
 extension RPCClient {
-    /// Whether this client's calls go to that address.
     func isConnecting(to endpoint: Endpoint) -> Bool {
         host == endpoint.host && port == endpoint.port
     }

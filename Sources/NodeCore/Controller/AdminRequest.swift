@@ -7,7 +7,8 @@ package import SwiftProtobuf
 
 /// A request that the active controller serves; Kafka's admin requests are translated into these.
 ///
-/// The node that the client has called authorizes it, and forwards it in its own name.
+/// X6: each type states its permissions here. The node that the client called checks them, and forwards the request as
+/// itself.
 package protocol AdminRequest: Message, Sendable {
     var adminOperation: AdminOperation { get }
 }
@@ -91,7 +92,7 @@ extension WireUnregisterBrokerRequest: AlteringCluster {}
 extension WireUpdateFeaturesRequest: AlteringCluster {}
 extension WireValidateVoterChangeRequest: AlteringCluster {}
 
-/// Refuses a name that is longer than any topic's, for methods whose results repeat it for each partition (X4).
+/// Rejects an overlong topic name, for methods whose results repeat the name for each partition (X4).
 package func checkLength(ofTopicName name: String) throws(Failure) {
     if name.utf8.count > 249 { try ControllerState.checkName(name) }
 }

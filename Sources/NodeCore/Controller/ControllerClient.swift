@@ -7,9 +7,8 @@ import RPC
 package import Replication
 import SwiftProtobuf
 
-/// Asks the active controller over RPC.
+/// A broker's RPC client for the active controller.
 package struct ControllerClient: ControllerPeer {
-    /// How long an answer may take where the caller does not say.
     private static let patience = Duration.seconds(5)
 
     package let forwarder: ActiveControllerForwarder
@@ -38,7 +37,7 @@ package struct ControllerClient: ControllerPeer {
             completion: completion)
     }
 
-    /// On the control loop, without a task and without another thread.
+    /// Sends and completes on the control loop, without a task or a thread hop.
     private func ask<Response: Message, Answer: Sendable>(
         _ path: String, _ request: some Message, timeout: Duration,
         _ read: @escaping @Sendable (Response) -> Answer,
@@ -75,9 +74,7 @@ package struct ControllerClient: ControllerPeer {
         return response.answers
     }
 
-    /// Tells what this broker's partitions cost; the answer is whether the controller wants to be told everything.
-    ///
-    /// Called and answered on the control loop.
+    /// Reports this broker's load on the control loop; the result is whether the controller needs a full report.
     package func reportLoad(
         _ report: LoadReport, completion: @escaping @Sendable (Result<Bool, Failure>) -> Void
     ) {
@@ -86,9 +83,7 @@ package struct ControllerClient: ControllerPeer {
             { (response: WireReportLoadResponse) in response.wantsAll }, completion: completion)
     }
 
-    /// Makes a topic as any client may.
-    ///
-    /// - Parameter validateOnly: only finds out whether it could be made.
+    /// Creates a topic through the public admin API.
     @discardableResult
     package func createTopic(
         _ topic: NewTopic, validateOnly: Bool = false

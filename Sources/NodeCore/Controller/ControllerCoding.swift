@@ -6,7 +6,7 @@ import Metadata
 package import PeerProtos
 import Replication
 
-// What brokers and the active controller say to each other, in its wire form and back.
+// Protobuf conversions for the messages between brokers and the active controller.
 
 func uniqueID(_ data: Data, _ field: String) throws(Failure) -> UniqueID {
     guard let id = UniqueID(bytes: data) else {
@@ -209,7 +209,6 @@ extension WireAlterPartitionResponse {
         partitions = outcomes.map { PartitionResult($0) }
     }
 
-    /// What became of the proposals, by their partitions.
     var outcomes: [TopicPartition: ISRProposalOutcome] {
         var outcomes: [TopicPartition: ISRProposalOutcome] = [:]
         for result in partitions {
@@ -239,7 +238,7 @@ extension WireAlterPartitionResponse.PartitionResult {
     }
 }
 
-// MARK: Replicas that can't be used
+// MARK: Replica reports
 
 extension ReplicaReport {
     package init(_ wire: WireReportReplicasRequest) throws(Failure) {
@@ -322,7 +321,6 @@ extension WireReportReplicasResponse {
         }
     }
 
-    /// What the controller says to each replica's report.
     var answers: [ReplicaReportAnswer] {
         replicas.compactMap { result in
             guard let topic = TopicID(bytes: result.topicID) else { return nil }
@@ -335,9 +333,7 @@ extension WireReportReplicasResponse {
 }
 
 extension ISRProposalOutcome {
-    /// What a controller's refusal means.
-    ///
-    /// - Parameter error: `nil` for one that this release does not know.
+    /// Classifies the controller's error; `nil` is a code that this release does not know.
     init(refusal error: ErrorCode?) {
         self =
             switch error {
@@ -345,6 +341,7 @@ extension ISRProposalOutcome {
                 .unknownTopicOrPartition:
                 .outdated
             case .ineligibleReplica, .invalidRequest: .refused
+            // P12: after any other error the change may still be applied, so the leader keeps the larger ISR.
             default: .unknown
             }
     }

@@ -5,7 +5,7 @@ import FoundationEssentials
 import Metadata
 package import PeerProtos
 
-// The load of brokers and partitions, in its wire form and back.
+// Protobuf conversions for load reports and descriptions.
 
 extension LoadReport {
     package init(_ wire: WireReportLoadRequest) throws(Failure) {
@@ -91,14 +91,12 @@ extension WireDescribeLoadResponse {
     }
 }
 
-/// The load of a cluster as its active controller knows it.
+/// The cluster's load as the active controller knows it.
 package struct LoadDescription: Sendable {
     package var brokers: [BrokerLoad]
-    /// The busiest first.
+    /// Busiest first.
     package var partitions: [BusyPartition]
-    /// What is done about the balance, in a sentence.
     package var balancing: String
-    /// When all this was so.
     package var time: MonotonicTime
 
     package init(brokers: [BrokerLoad], partitions: [BusyPartition], balancing: String, time: MonotonicTime) {

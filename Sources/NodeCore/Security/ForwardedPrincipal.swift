@@ -6,18 +6,17 @@ import RPC
 extension Principal {
     fileprivate static let forwardingHeaderName = "millrace-forwarded-principal"
 
-    /// The header by which a node says whose request it forwards, so that this principal is charged for what it creates.
-    ///
-    /// The name is in Base64, because it may have any character.
+    /// The header that names the client of a forwarded request, in Base64 because a name may contain any character.
     package var forwardingHeader: (String, String) {
         (Self.forwardingHeaderName, Data(asOwner.name.utf8).base64EncodedString())
     }
 }
 
 extension ServerCall {
-    /// The caller for services: a node that forwards a request keeps its permissions, but has its client's principal.
+    /// The caller as services see it: a forwarding node keeps its permissions, but takes its client's principal.
     ///
-    /// Only nodes are believed. Those of release 0.9.0 name no principal, and are charged themselves.
+    /// X5: state is charged to the client. Only nodes are trusted with the header; 0.9.0 nodes send none and are
+    /// charged themselves.
     package var origin: Caller {
         guard caller.isNode, let text = header(Principal.forwardingHeaderName),
             let name = Data(base64Encoded: text)

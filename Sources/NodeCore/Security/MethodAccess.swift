@@ -1,16 +1,17 @@
 import Access
 
-/// Who may reach each method and page; what is not listed here is for nodes alone.
+/// Who may call each method and page, decided from the path before the request is read.
 ///
-/// This is decided from the path, before the request is read. Which permissions a client needs is up to the services.
+/// The services check the permissions of clients.
 enum MethodAccess: Sendable {
-    /// Also unauthenticated clients.
+    /// Includes unauthenticated clients.
     case anybody
     case nodes
     /// The service authorizes the request, which counts against this quota.
     case clients(QuotaKind)
 
     static func of(_ path: String) -> MethodAccess {
+        // X6: an unlisted method is for nodes only, so a forgotten entry fails closed.
         all[path] ?? (ConsolePages.contains(path) ? .anybody : .nodes)
     }
 

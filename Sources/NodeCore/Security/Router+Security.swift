@@ -3,14 +3,14 @@ import Essentials
 import NIOCore
 import RPC
 
-/// What stands before the handlers that are registered so far.
+/// Interceptors, which apply to the handlers registered so far.
 extension Router {
-    /// A call that would have to wait longer for a quota is refused, and its client sends it again.
+    /// A call that would be throttled for longer is rejected, and the client retries.
     private static let longestQuotaWait = Duration.seconds(10)
 
-    /// Gives each call its `Grants`, by which it ends when its credential or a permission is revoked.
+    /// Attaches `Grants` to each call, so that it ends when its credential or a permission is revoked (X7).
     ///
-    /// Call this after `applyQuotas`, so that it also covers calls that wait for a quota.
+    /// Call this after `applyQuotas`, so that it also covers throttled calls.
     package mutating func watchRevocations(by security: NodeSecurity) {
         intercept { _, _, handler in
             { call in
@@ -20,11 +20,11 @@ extension Router {
         }
     }
 
-    /// Has the calls refused that a foreign web page makes a browser send.
+    /// Rejects cross-origin requests from browsers.
     package mutating func refuseForeignPages(by origins: PageOrigins) {
         intercept { _, _, handler in
             { call in
-                // Browsers speak HTTP/2 over TLS only, and send gRPC's content type for no other site.
+                // Browsers use HTTP/2 only over TLS, and do not send gRPC's content type cross-origin.
                 guard !call.isGRPC, let origin = call.header("origin"),
                     let refusal = origins.refusal(
                         origin: origin, site: call.header("sec-fetch-site"),
@@ -35,9 +35,9 @@ extension Router {
         }
     }
 
-    /// Has clients' calls counted, and held back for their quotas.
+    /// Meters the calls of clients and throttles them by their quotas.
     ///
-    /// - Parameter knowsNodes: if not, a call that says that a broker has passed it on is believed.
+    /// - Parameter authenticatesNodes: if `false`, the forwarded header is trusted from any caller.
     package mutating func applyQuotas(_ usage: ClientUsage, knowsNodes: Bool) {
         intercept { path, isStreaming, handler in
             let kind: QuotaKind
@@ -58,7 +58,7 @@ extension Router {
     ) {
         let throttle = usage.throttle(kind, of: call.caller)
         if let throttle {
-            // A refusal tells why, and that nothing was done; a deadline that passes tells neither.
+            // Unlike a timeout, a rejection gives the reason and shows that the call had no effect.
             let left =
                 call.deadline.map { Duration($0 - call.eventLoop.now) / 2 } ?? longestQuotaWait
             if throttle.wait > min(left, longestQuotaWait),
