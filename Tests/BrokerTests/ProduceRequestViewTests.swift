@@ -15,7 +15,7 @@ struct ProduceRequestViewTests {
         try ProduceRequestView(json: ByteBuffer(string: json))
     }
 
-    /// The value of the one record, given so.
+    /// Returns the stored value of a record with this JSON payload.
     private func value(_ json: String) throws -> String? {
         try read(#"{"topic": "t", "records": [{"value": \#(json)}]}"#).records.first?.value
             .map { String(buffer: $0) }

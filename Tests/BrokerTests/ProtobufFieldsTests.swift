@@ -43,7 +43,7 @@ import Testing
         for length in 1..<bytes.readableBytes {
             guard let cut = bytes.getSlice(at: 0, length: length) else { continue }
             if let view = ProduceRequestView(compact: cut) {
-                // Cut between two fields: what is missing is missing whole.
+                // Truncated between two fields, so no field is partial.
                 #expect(view.recordBatches.readableBytes == 0)
             }
         }

@@ -11,7 +11,7 @@ import Testing
 @testable import ControllerServer
 @testable import Quorum
 
-/// The shell on a log whose commits happen when the test says so.
+/// `ActiveController` on a log that commits only when the test tells it to.
 @Suite struct ActiveControllerTests {
     private let harness = ControllerHarness()
     private var log: FakeLog { harness.log }
@@ -159,7 +159,7 @@ import Testing
         #expect(failures == 1)
         #expect(controller.committed.topics.isEmpty)
         #expect(controller.committed.nextOffset == 0)
-        // Nothing that comes after it counts, and this node leads no more.
+        // Later batches are ignored, and this node never becomes active again.
         controller.committed(FakeLog.batch(at: 2, epoch: 1, records: [topic]))
         #expect(failures == 1)
         #expect(controller.committed.nextOffset == 0)

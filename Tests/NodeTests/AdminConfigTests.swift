@@ -6,7 +6,7 @@ import RPC
 import SwiftProtobuf
 import Testing
 
-/// Configs, features, producer ids and brokers that are forgotten, over the wire.
+/// Configs, features, producer ids and broker unregistration, over RPC.
 @Suite(.serialized) struct AdminConfigTests {
     private func alter(
         _ cluster: TestControllers, _ type: WireConfigResourceType, _ name: String,
@@ -68,7 +68,7 @@ import Testing
             entry = try #require(try await describe(cluster, .topic, "t", [key]).first)
             #expect(entry.source == "topic" && entry.value == "3000")
             #expect(entry.defaultValue == "2000")
-            // Checked, and not done.
+            // Validated, but not applied.
             try await alter(cluster, .topic, "t", [(key, .set, "4000")], validateOnly: true)
             try await alter(cluster, .topic, "t", [(key, .delete, "")])
             entry = try #require(try await describe(cluster, .topic, "t", [key]).first)
@@ -111,7 +111,7 @@ import Testing
                 await code {
                     try await alter(cluster, .cluster, "", [(key, .UNRECOGNIZED(9), "1")])
                 } == .invalidRequest)
-            // Of two changes with one mistake neither is made.
+            // If one of two changes is invalid, neither is applied.
             #expect(
                 await code {
                     try await alter(
@@ -169,7 +169,7 @@ import Testing
         }
     }
 
-    @Test("C1: nobody gets producer ids under the epoch of an earlier process")
+    @Test("C1: a stale broker epoch gets no producer ids")
     func producerIDsOfAStaleEpoch() async throws {
         try await TestControllers.run(1) { cluster in
             let broker = try await TestBroker(1, in: cluster)
@@ -180,7 +180,7 @@ import Testing
         }
     }
 
-    @Test("A broker that is gone and holds nothing is forgotten; one that lives is not")
+    @Test("A dead broker without replicas can be unregistered; a live one cannot")
     func unregister() async throws {
         try await TestControllers.run(1) { cluster in
             let broker = try await TestBroker(1, in: cluster)

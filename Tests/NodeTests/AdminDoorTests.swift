@@ -4,7 +4,7 @@ import Testing
 @testable import ControllerServer
 @testable import NodeCore
 
-/// The list of methods that any node takes, against the contract they come from.
+/// Compares the forwarded admin methods with the .proto files.
 @Suite struct AdminDoorTests {
     @Test func everyMethodOfTheContractIsServedOrForwarded() throws {
         let root = URL(fileURLWithPath: #filePath)
@@ -17,7 +17,7 @@ import Testing
             for line in text.split(separator: "\n") {
                 let words = line.split { $0 == " " || $0 == "(" }
                 guard words.first == "rpc", words.count > 1 else { continue }
-                // Nodes answer these themselves.
+                // Nodes serve these themselves.
                 let own = [
                     "DeleteRecords", "DescribeLogDirs", "AlterReplicaLogDirs", "UseStrayLog",
                     "DeleteStrayLogs", "DescribeNode", "ExplainAccess", "DescribeUsage",

@@ -9,7 +9,7 @@ import Testing
 
 @testable import NodeCore
 
-/// What a broker tells the active controller arrives as it was meant, and so does the answer.
+/// Round trips of the messages between brokers and the active controller.
 @Suite struct ControllerCodingTests {
     private let id = TopicPartition(topic: .random(), partition: 3)
 
@@ -74,7 +74,7 @@ import Testing
     }
 
     @Test(
-        "A leader learns from a refusal whether its proposal may still take effect",
+        "The error code shows a leader whether its ISR change may still take effect",
         arguments: [
             ("", ISRProposalOutcome.accepted(isr: [7], leaderEpoch: 4, partitionEpoch: 6)),
             ("INVALID_UPDATE_VERSION", .outdated), ("INELIGIBLE_REPLICA", .refused),

@@ -11,14 +11,12 @@ import Testing
 @testable import ControllerServer
 @testable import Quorum
 
-/// A log whose commits happen when the test says so, and whose leadership is confirmed at once unless
-/// the test wants to do it.
+/// A log that commits only when the test tells it to, and confirms the leadership immediately by default.
 final class FakeLog: ProposalLog {
     var logEndOffset: Offset = 1
     var uncommitted: [CommittedBatch] = []
     var isLeader = true
     var isTooSmall = false
-    /// The end of what is committed, as far as the quorum knows.
     var highWatermark: Offset = 0
     var confirmsAtOnce = true
     private(set) var reads: [(Result<Offset, QuorumError>) -> Void] = []
@@ -36,7 +34,7 @@ final class FakeLog: ProposalLog {
         reads.append(completion)
     }
 
-    /// A majority has said that this node leads, or not.
+    /// Completes the pending leadership confirmations.
     func answerReads(_ isLeader: Bool = true) {
         let reads = reads
         self.reads = []
@@ -54,7 +52,7 @@ final class FakeLog: ProposalLog {
     }
 }
 
-/// The shell of the active controller on such a log.
+/// An `ActiveController` on a `FakeLog`.
 final class ControllerHarness {
     final class Answers {
         var list: [String] = []
@@ -77,7 +75,7 @@ final class ControllerHarness {
         log.logEndOffset = controller.committed.nextOffset
         log.uncommitted = []
         controller.startedLeading(epoch: epoch)
-        // The level of the metadata records, in a new cluster.
+        // Commits the initial metadata level of a new cluster.
         commitAll()
     }
 
@@ -101,7 +99,7 @@ final class ControllerHarness {
         }
     }
 
-    /// Registers a broker and lets it serve.
+    /// Registers and unfences a broker.
     func serve(_ id: NodeID) throws -> BrokerEpoch {
         register(id.rawValue, Answers())
         commitAll()

@@ -110,7 +110,7 @@ import Testing
     }
 
     @Test(
-        "C2: a second process with a live broker's id is refused, and told where the first one is")
+        "C2: a second process with a live broker's id is rejected with the first one's address")
     func duplicateNodeID() async throws {
         try await TestControllers.run(1) { cluster in
             let broker = try await TestBroker(1, in: cluster)
@@ -134,7 +134,7 @@ import Testing
                 } catch {
                     refusal = error as? Failure
                 }
-                // It is known to be alive once it has been heard for a while.
+                // The first process counts as alive once it has sent heartbeats for a while.
                 let codes: [ErrorCode?] = [.brokerNotAvailable, .duplicateBrokerRegistration]
                 try #require(codes.contains(refusal?.code), "\(String(describing: refusal))")
                 #expect(try await broker.heartbeat().isFenced == false)
@@ -213,7 +213,7 @@ import Testing
             let created: WireCreateTopicResponse = try await cluster.admin(
                 "Admin/CreateTopic", topic, at: 101)
             let id = try #require(TopicID(created.topicID))
-            // This controller knows nothing yet, and so wants everything.
+            // The controller has no load data yet, so it asks for a full report.
             #expect(try await busy.report(load: [], isComplete: false).wantsAll)
             #expect(try await !busy.report(load: [(id, 0, 500), (id, 7, 1)]).wantsAll)
 
@@ -225,14 +225,14 @@ import Testing
             #expect(load.brokers.map(\.hasHeardMs) == [true, false])
             #expect(load.brokers[0].diskTotalBytes == 100 && load.brokers[0].diskFreeBytes == 40)
             #expect(load.partitions.map(\.topic) == ["t"] && load.partitions[0].leader == 1)
-            // What the sentence says depends on how long the brokers have been there.
+            // The exact status depends on how long the brokers have been registered.
             #expect(!load.balancing.isEmpty)
             await busy.die()
             await other.die()
         }
     }
 
-    @Test("D7: a broker reports what it can't use; others lead, and everybody can see why")
+    @Test("D7: a broker reports offline replicas; leadership moves, and DescribeCluster shows why")
     func replicaReports() async throws {
         try await TestControllers.run(1) { cluster in
             let broken = try await TestBroker(1, in: cluster)

@@ -62,7 +62,7 @@ import Testing
                 "Admin/DeleteTopic", delete, at: next)
             #expect(deleted.topicID == topic)
 
-            // The first one comes back, and knows it too.
+            // The first controller restarts and catches up.
             try await cluster.start(first)
             #expect(try await create("t", in: cluster, at: first) != topic)
             await broker.die()

@@ -8,14 +8,14 @@ import Testing
 @testable import ControllerServer
 @testable import Quorum
 
-/// Decisions are seen whole or not at all, and only those who may take part in them.
+/// Atomicity of metadata changes, and fencing of stale broker epochs.
 @Suite struct DecisionTests {
     private let harness: ControllerHarness
     private let answers = ControllerHarness.Answers()
 
     init() {
         var options = ControllerOptions(clusterID: "c")
-        // So that losing one broker of many partitions takes several batches.
+        // Makes fencing a broker with many partitions take several batches.
         options.maxBatchBytes = 400
         harness = ControllerHarness(options: options)
         harness.lead()
@@ -31,7 +31,7 @@ import Testing
         harness.controller.committed(batch)
     }
 
-    @Test("R23: the batches of one decision follow each other, and its answer waits for the last")
+    @Test("R23: the batches of one change are contiguous, and its response waits for the last")
     func decisionOfSeveralBatches() throws {
         let epoch = try harness.serve(1)
         _ = try harness.serve(2)
@@ -43,7 +43,7 @@ import Testing
         while harness.log.uncommitted.count > 1 {
             #expect(answers.list == [])
             commitOne()
-            // Each batch leaves a state that breaks no rule.
+            // The invariants hold after each batch.
             for id in harness.controller.committed.partitions(on: 1) {
                 let state = try #require(harness.controller.committed.partition(id))
                 #expect(state.brokenRule == nil)
@@ -55,7 +55,7 @@ import Testing
         #expect(harness.controller.committed.brokers[1]?.fenced == true)
     }
 
-    @Test("Q28: what is left of a decision when the leadership ends is finished by the next leader")
+    @Test("Q28: the next leader finishes a change that was only partly committed")
     func lastBatchesAreLost() throws {
         let epoch = try harness.serve(1)
         _ = try harness.serve(2)
@@ -66,14 +66,14 @@ import Testing
         #expect(leaders(of: 1) + leaders(of: 2) <= 30)
         harness.lead(2)
         harness.commitAll()
-        // Whatever was left is led by the broker that lives, or the session of the other one ends.
+        // The remaining partitions move when the dead broker is fenced again.
         harness.controller.brokerGone(1, epoch: epoch)
         harness.commitAll()
         #expect(leaders(of: 1) == 0 && leaders(of: 2) == 30)
     }
 
     @Test(
-        "R22: a batch of which one record makes no sense leaves no trace, and no answer rests on it"
+        "R22: a batch with an undecodable record is not applied, and no response is based on it"
     )
     func partialBatchIsNeverVisible() {
         harness.register(1, answers)
@@ -96,7 +96,7 @@ import Testing
         let epoch = try harness.serve(1)
         _ = try harness.serve(2)
         harness.createTopic("t", [[1, 2]])
-        // Proposed, never committed, and gone with the leadership.
+        // Proposed, but never committed.
         harness.controller.brokerGone(1, epoch: epoch)
         harness.controller.submit { state, _ throws(Failure) in
             try state.deleteTopic(named: "t")
@@ -114,7 +114,7 @@ import Testing
         #expect(answers.list.last == "brokers [1, 2]")
     }
 
-    @Test("C1: nobody decides anything under the epoch of an earlier process")
+    @Test("C1: requests with a stale broker epoch change nothing")
     func staleBrokerEpochs() throws {
         let epoch = try harness.serve(1)
         _ = try harness.serve(2)
@@ -133,7 +133,7 @@ import Testing
         harness.controller.heartbeat(
             HeartbeatRequest(broker: 1, epoch: stale, appliedOffset: 0, wantsShutdown: true)
         ) { [answers] result in
-            answers.list.append(ControllerHarness.text(result.map { _ in "heard" }))
+            answers.list.append(ControllerHarness.text(result.map { _ in "accepted" }))
         }
         #expect(answers.list.last == "STALE_BROKER_EPOCH")
         submit { state, _ throws(Failure) in
@@ -144,7 +144,7 @@ import Testing
         #expect(harness.log.uncommitted.isEmpty)
         #expect(harness.controller.committed == before)
 
-        // The members of an ISR, too, are processes and not just numbers.
+        // The broker epochs of ISR members are checked too.
         var outcomes: [AlterPartitionOutcome] = []
         harness.controller.submit { state, _ throws(Failure) in
             try state.alterPartition(.init(broker: 1, epoch: epoch, changes: [change]))

@@ -8,7 +8,7 @@ import Testing
 @testable import ControllerServer
 @testable import Quorum
 
-/// What the active controller answers only once a majority has said that it still leads.
+/// Responses that wait until a majority has confirmed the leadership.
 @Suite struct LinearizableReadTests {
     private let harness = ControllerHarness()
     private let answers = ControllerHarness.Answers()
@@ -25,10 +25,10 @@ import Testing
         #expect(answers.list == ["brokers []"])
     }
 
-    @Test("A confirmed answer has everything that was committed when it was asked for")
+    @Test("A confirmed read sees everything that was committed before it started")
     func answerWaitsForTheImage() {
         harness.register(1, answers)
-        // Committed, as the quorum knows; this node is about to apply it.
+        // Committed by the quorum, but not yet applied on this node.
         harness.log.highWatermark = harness.log.logEndOffset
         harness.read(answers)
         harness.log.answerReads()
@@ -37,7 +37,7 @@ import Testing
         #expect(answers.list == ["epoch 2", "brokers [1]"])
     }
 
-    @Test("What is committed later is not waited for")
+    @Test("A read does not wait for later commits")
     func laterCommitsAreNotWaitedFor() {
         harness.log.highWatermark = harness.controller.committed.nextOffset
         harness.read(answers)
@@ -46,14 +46,14 @@ import Testing
         #expect(answers.list == ["brokers []"])
     }
 
-    @Test("Q28: a controller that was replaced refuses, and says who leads")
+    @Test("Q28: a deposed controller responds with NOT_CONTROLLER")
     func deposedControllerRefuses() {
         harness.read(answers)
         harness.log.answerReads(false)
         #expect(answers.list == ["NOT_CONTROLLER"])
     }
 
-    @Test("Answers that wait end with the leadership, whether confirmed or not")
+    @Test("Pending reads fail when the leadership ends, whether confirmed or not")
     func endOfTheLeadership() {
         harness.log.highWatermark = 100
         harness.read(answers)
@@ -62,7 +62,7 @@ import Testing
         #expect(answers.list == [])
         harness.controller.stoppedLeading(epoch: 1)
         #expect(answers.list == ["NOT_CONTROLLER", "NOT_CONTROLLER"])
-        // The quorum's own answer comes late.
+        // The quorum's confirmation arrives late.
         harness.log.answerReads()
         #expect(answers.list.count == 2)
         harness.read(answers)
@@ -78,7 +78,7 @@ import Testing
         #expect(answers.list == ["NOT_CONTROLLER"])
     }
 
-    @Test("R23: a refusal is an answer too, and no deposed controller gives it")
+    @Test("R23: an error response needs confirmation too, so a deposed controller never sends it")
     func refusalsAreConfirmed() {
         harness.register(1, answers)
         harness.commitAll()
@@ -111,7 +111,7 @@ import Testing
         #expect(answers.list == ["0 moved"])
     }
 
-    @Test("Heartbeats wait for no confirmation: brokers must not be lost because voters are slow")
+    @Test("Heartbeats need no confirmation, so slow voters do not get brokers fenced")
     func heartbeatsAreNotConfirmed() {
         harness.register(1, answers)
         harness.commitAll()

@@ -49,7 +49,7 @@ import Testing
         return answer.voters.map(\.id)
     }
 
-    @Test("R15: a controller that joined is made a voter, and an observer again")
+    @Test("R15: a new controller is promoted to voter and demoted to observer")
     func votersComeAndGo() async throws {
         try await TestControllers.run(1, joining: 1) { cluster in
             try await cluster.start(102)
@@ -58,10 +58,10 @@ import Testing
             #expect(described.voters.map(\.id) == [101, 102])
             #expect(
                 described.voters.last?.directoryID == cluster.directoryIDs[102]?.description)
-            // A call whose answer was lost may be made again.
+            // A retry after a lost response succeeds.
             #expect(try await add(cluster, 102) == [101, 102])
             #expect(await code { try await add(cluster, 102, port: 1) } == .duplicateVoter)
-            // The node that is a voter now answers for the quorum, too.
+            // The new voter accepts admin calls too.
             #expect(try await cluster.active(asking: 102) == 101)
 
             let other = DirectoryID.random().description
@@ -107,7 +107,7 @@ import Testing
         return NodeID(answer.leaderID)
     }
 
-    /// Makes attempts until one succeeds: on a busy machine voters may elect another leader at any moment.
+    /// Retries until an attempt succeeds, since on a busy machine the leader may change at any moment.
     private func repeatUntil(_ what: String, _ attempt: () async throws -> Bool) async throws {
         var lastError = "none"
         for _ in 0..<100 {
@@ -130,14 +130,14 @@ import Testing
                 for voter in cluster.voters {
                     named.append(try await cluster.active(asking: voter.id))
                 }
-                // Done already, asked of a standby.
+                // Repeating the transfer through a standby is a no-op.
                 named.append(try await transfer(cluster, to: next.rawValue, at: first))
                 return named.allSatisfy { $0 == next }
             }
             try await repeatUntil("any other voter takes over") {
                 try await transfer(cluster, to: nil, at: next) != next
             }
-            try await repeatUntil("a stranger is refused") {
+            try await repeatUntil("an unknown node is rejected") {
                 await code { try await transfer(cluster, to: 999, at: first) } == .voterNotFound
             }
         }

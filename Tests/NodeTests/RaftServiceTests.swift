@@ -12,13 +12,13 @@ import Testing
 
 @testable import NodeCore
 
-/// What replicas of the metadata log say to each other arrives as it was said, over a real connection.
+/// Round trips of Raft messages over a real connection.
 struct RaftServiceTests {
     private static let clusterID = "test-cluster-0000000000"
     private static let directory = DirectoryID.random()
     private static let quiet = Logger(label: "raft") { _ in SwiftLogNoOpLogHandler() }
 
-    /// Serves `answer` to every request, and notes what was asked.
+    /// Responds to every request with the same result, and returns the requests received.
     private func withServer(
         answering answer: Result<PeerResponse, Failure>,
         _ body: (_ server: Endpoint, _ loop: any EventLoop) async throws -> Void
@@ -64,7 +64,7 @@ struct RaftServiceTests {
     private static let leader = Endpoint(host: "leader", port: 7)
     private static let batches = ByteBuffer(string: "batches")
 
-    /// Every kind of request, with an answer to it.
+    /// Every kind of request, with a response.
     private static let conversations: [(PeerRequest, PeerResponse)] = [
         (
             PeerRequest(

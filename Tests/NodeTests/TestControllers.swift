@@ -19,7 +19,7 @@ import Testing
 
 @testable import Node
 
-/// Controllers in this process, on loopback, with directories of their own.
+/// In-process controllers on loopback, each with its own directory.
 final class TestControllers: Sendable {
     static let clusterID = "test-cluster"
 
@@ -28,7 +28,7 @@ final class TestControllers: Sendable {
         var endpoint: Endpoint
     }
 
-    /// The first voters.
+    /// The initial voters.
     let voters: [Member]
     /// Controllers that join later, once they are started.
     let joining: [Member]
@@ -90,7 +90,7 @@ final class TestControllers: Sendable {
         try result.get()
     }
 
-    /// Starts a controller on what its directory holds.
+    /// Starts a controller, formatting its directory if it is new.
     func start(_ id: NodeID) async throws {
         guard let voter = (voters + joining).first(where: { $0.id == id }) else { return }
         var configuration = NodeConfiguration(nodeID: id, role: .controller)
@@ -133,7 +133,7 @@ final class TestControllers: Sendable {
 
     func client(_ id: NodeID) throws -> RPCClient { try #require(clients[id]) }
 
-    /// Any controller takes it.
+    /// Sends an admin request, which any controller accepts.
     func admin<A: Message>(
         _ method: String, _ request: some Message, at id: NodeID, returning: A.Type = A.self,
         timeout: Duration = .seconds(20)
@@ -141,7 +141,7 @@ final class TestControllers: Sendable {
         try await client(id).call("/millrace.v1." + method, request, timeout: timeout)
     }
 
-    /// The controller that is active, once there is one; asks `id` or the first that runs.
+    /// Waits for an active controller and returns it; asks `id`, or the first running controller.
     func active(asking id: NodeID? = nil) async throws -> NodeID {
         let running = nodes.withLock { nodes in nodes.keys.min() }
         let answer: WireDescribeClusterResponse = try await admin(
@@ -163,7 +163,7 @@ final class TestControllers: Sendable {
     }
 }
 
-/// A broker as far as the controllers see one: it registers, heartbeats, and has a port.
+/// A fake broker that registers, sends heartbeats and listens on a port.
 final class TestBroker: Sendable {
     let id: NodeID
     private let server: Listener
@@ -253,7 +253,7 @@ final class TestBroker: Sendable {
             "/millrace.internal.v1.Controller/ReportReplicas", request, timeout: .seconds(10))
     }
 
-    /// Tells of partitions that take ten times the bytes that are written to them in a second.
+    /// Reports partitions whose size is ten times their `bytesIn`.
     func report(
         load: [(topic: TopicID, partition: Int32, bytesIn: Int64)], isComplete: Bool = true
     ) async throws -> WireReportLoadResponse {
@@ -278,7 +278,7 @@ final class TestBroker: Sendable {
             "/millrace.internal.v1.Controller/ReportLoad", request, timeout: .seconds(10))
     }
 
-    /// The process is gone: its port is closed, and its connection breaks.
+    /// Simulates a crash: closes the port and the connection.
     func die() async {
         await server.stop(grace: .zero)
         client.withLock { $0 }?.close()
