@@ -7,7 +7,7 @@ import NIOCore
 import Synchronization
 
 extension DurationHistogram {
-    /// An empty histogram for latencies from a microsecond to ten minutes, to three significant digits.
+    /// An empty histogram for latencies from 1 µs to 10 minutes, with three significant digits.
     static let benchmark = DurationHistogram(bucketsPerDoubling: 1_024, limit: .seconds(600))
 
     func milliseconds(atPercentile percentile: Double) -> Double {

@@ -78,7 +78,7 @@ extension Failure {
 }
 
 extension Backoff {
-    /// The client's backoff, whose pauses are randomly shortened by up to a fifth.
+    /// Returns a backoff whose delays are randomly shortened by up to 20%.
     static func jittered(initial: Duration, limit: Duration) -> Backoff {
         Backoff(initial: initial, limit: limit, jitter: 0.2)
     }

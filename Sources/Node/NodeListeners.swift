@@ -6,19 +6,18 @@ import NodeCore
 import Port
 import RPC
 
-/// The open ports of a node, and what keeps their certificates and the keys for tokens up to date.
+/// A node's listeners, and the background tasks that reload its certificates and token signing keys.
 struct NodeListeners: Sendable {
     private static let checkInterval = Duration.seconds(1)
     private static let pauseBetweenWarnings = Duration.seconds(60)
 
-    /// By name.
     private(set) var all: [String: Listener] = [:]
     /// `nil` if no listener has TLS.
     let serverTLS: TLSContext?
     let auditFile: AuditFile?
     private var upkeep: [Task<Void, Never>] = []
 
-    /// Opens all of `listeners`, each with the same doors.
+    /// Starts all configured listeners, each with the same protocol handlers.
     init(
         _ configuration: NodeConfiguration, doors: [any Door], security: NodeSecurity,
         memory: MemoryBudget, group: any EventLoopGroup, logger: Logger
@@ -51,15 +50,15 @@ struct NodeListeners: Sendable {
         }
         upkeep.append(Task { await memory.trimHeapAfterOverloads() })
         if let context = security.serverTLS {
-            keepUp("the certificates", logger) { [secured] in
+            keepUp("the TLS certificates", logger) { [secured] in
                 try security.credentials.tls?().reload()
                 guard try context.reload() else { return }
-                logger.notice("new certificates are in use")
+                logger.notice("reloaded the TLS certificates")
                 for listener in secured { listener.renewConnections() }
             }
         }
         if let keys = security.authenticator.tokens?.keys {
-            keepUp("the keys for tokens", logger) { try await keys.refresh() }
+            keepUp("the token signing keys", logger) { try await keys.refresh() }
         }
         if let file = audit.file { keepUp("the audit log", logger) { file.poll() } }
     }
@@ -75,7 +74,7 @@ struct NodeListeners: Sendable {
                 } catch {
                     if warnings.admit(oncePer: Self.pauseBetweenWarnings, now: SystemClock.now) {
                         logger.warning(
-                            "\(what) can't be renewed; earlier ones stay in use",
+                            "failed to reload \(what); the previous ones remain in use",
                             metadata: ["reason": "\(error)"])
                     }
                 }
@@ -85,7 +84,7 @@ struct NodeListeners: Sendable {
         upkeep.append(task)
     }
 
-    /// Takes no new connections and requests, lets those that run end for up to `grace`, then closes.
+    /// Stops accepting connections and requests, waits up to `grace` for those in flight, and closes.
     func stop(grace: Duration) async {
         for task in upkeep { task.cancel() }
         await withTaskGroup(of: Void.self) { group in

@@ -4,7 +4,7 @@ import Testing
 @testable import RPCServer
 
 @Suite struct AuditCoverageTests {
-    /// Methods that only read, or that producers, consumers and workers call in the course of their work.
+    /// Read-only methods, and those that producers, consumers and share consumers call in normal operation.
     private static let others = [
         "Broker/", "/Describe", "/List", "/PlanDrain", "/Explain", "/Validate", "/ShowMetadata",
         "/DumpMetadata", "/Join", "/UpdateMember", "/Leave", "/CommitOffsets", "/FetchOffsets",

@@ -8,7 +8,7 @@ import Testing
 @testable import NodeCore
 @testable import Replicas
 
-@Suite("What monitoring is told")
+@Suite("Health checks and metrics")
 struct MonitoringTests {
     /// Topic `t` with one partition on brokers 1, 2 and 3.
     private func image(isr: [NodeID], leader: NodeID?) throws -> MetadataImage {
@@ -24,7 +24,7 @@ struct MonitoringTests {
         #expect(try image(isr: [1, 2, 3], leader: 1).safetyOfStop(of: 1) == .good)
         #expect(try image(isr: [2, 3], leader: 2).safetyOfStop(of: 1) == .good)
         guard case .bad(let reason) = try image(isr: [1, 2], leader: 1).safetyOfStop(of: 1) else {
-            Issue.record("two are needed")
+            Issue.record("min ISR is 2, so broker 1 must not be safe to stop")
             return
         }
         #expect(reason.contains("t-0"))

@@ -9,12 +9,12 @@ import Testing
 
 @testable import NodeCore
 
-/// X7 and X8 over gRPC: calls that wait or stream end with their access, and name nothing that is hidden.
+/// X7 and X8 over gRPC: waiting and streaming requests end on revocation, and leak no hidden names.
 @Suite(.timeLimit(.minutes(10))) struct RevocationTests {
     enum Revocation: CaseIterable {
         case acl, role, deletedUser, changedPassword
 
-        /// Gives alice access to the topics that begin with `t`, in the way that `change` takes away.
+        /// Grants alice access to topics with the prefix `t`, which `change` revokes.
         var setUp: [AccessChange] {
             let scope = AccessRule.Scope(.topic("t"), isPrefix: true)
             return [
@@ -66,7 +66,7 @@ import Testing
                 #expect(try await client.fetch(request).highWatermark == 1)
                 (request.offset, request.minBytes, request.maxWaitMs) = (1, 5_000, .max)
                 let waiting = Task { [request] in try await client.fetch(request) }
-                // The fetch is usually waiting by then; otherwise it is refused with the same code.
+                // The fetch is usually waiting by then; otherwise it is rejected with the same code.
                 try await Task.sleep(for: .milliseconds(50))
                 try await cluster.change([revocation.change])
                 let error = await #expect(throws: Failure.self) { try await waiting.value }
@@ -157,7 +157,7 @@ import Testing
         }
     }
 
-    /// Runs `body` with the topics `t` and `hidden`; alice may use only the first, and her calls are forwarded.
+    /// Runs `body` with the topics `t` and `hidden`; alice may use only `t`, and her requests are forwarded.
     private func withGroup(
         _ body: (ReplicaCluster, _ alice: GroupClient, _ bob: GroupClient) async throws -> Void
     ) async throws {
@@ -193,7 +193,7 @@ import Testing
         security.authorizer.follow(image)
     }
 
-    /// Begins a request of alice that needs `operation` on the topic `orders`.
+    /// Starts a request by alice that requires `operation` on the topic `orders`.
     private func begin(
         _ operation: AccessOperation, proof: Caller.Proof = .password(key: TestUser.key(1))
     ) throws -> Grants {
@@ -209,7 +209,7 @@ import Testing
         apply(.password(2, of: "bob"), .allow("alice", .read, .topic("other")))
         #expect(grants.revocation(isResponding: false) == nil)
         apply(.allow("alice", .all, .topic("orders"), exists: false))
-        // It stays revoked, however often that is checked.
+        // Repeated checks keep reporting the revocation.
         for isResponding in [false, true] {
             let denial = grants.revocation(isResponding: isResponding)
             #expect(denial?.code == .topicAuthorizationFailed)

@@ -168,7 +168,7 @@ struct StateLimitTests {
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         #expect(refusals.problems.isEmpty)
         refusals.add(Failure(.policyViolation, "too many"), setting: "max.broker.partitions")
-        #expect(refusals.problems == ["a request was just refused: too many"])
+        #expect(refusals.problems == ["a request was recently rejected: too many"])
     }
 
     @Test func oneRequestCreatesAtMostTenThousandPartitions() {

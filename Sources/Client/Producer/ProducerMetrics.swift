@@ -48,7 +48,7 @@ public struct LatencyHistogram: Sendable, Hashable {
         public var count: Int
     }
 
-    /// The last bound is not among the `buckets`: `quantile` returns it for all longer durations.
+    /// `buckets` omits the last bound, which `quantile` returns for all longer durations.
     private static let bounds = (0...20).map { Int64(250_000) << $0 }
 
     private var histogram = DurationHistogram(bounds: bounds)
@@ -59,7 +59,7 @@ public struct LatencyHistogram: Sendable, Hashable {
 
     mutating func add(_ time: Duration) { histogram.add(time) }
 
-    /// From 250 µs to two minutes, each with the ones before it.
+    /// The cumulative buckets, from 250 µs to two minutes.
     public var buckets: [Bucket] {
         var total = 0
         return zip(Self.bounds.dropLast(), histogram.counts).map { bound, count in
@@ -68,7 +68,7 @@ public struct LatencyHistogram: Sendable, Hashable {
         } + [Bucket(upTo: nil, count: count)]
     }
 
-    /// The bound of the bucket in which the share `quantile` (0 to 1) of all ends; zero if there are none.
+    /// Returns the upper bound of the bucket that contains `quantile` (0 to 1), or zero if the histogram is empty.
     public func quantile(_ quantile: Double) -> Duration {
         let rank = Double(count) * min(max(quantile, 0), 1)
         return count > 0 && !rank.isNaN ? histogram.bound(atRank: Int(rank.rounded(.up))) : .zero

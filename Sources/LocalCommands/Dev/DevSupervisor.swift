@@ -157,7 +157,7 @@ struct DevSupervisor {
         }
         let attempts = restarts[node.id, default: 0]
         restarts[node.id] = attempts + 1
-        // 0.1 s at first, doubling to 12.8 s, so that a node that can't run is not started without pause.
+        // Exponential backoff keeps a node that fails at startup from restarting in a tight loop.
         let backoff = Backoff(initial: .milliseconds(100), limit: .milliseconds(12_800))
         events.yield(.startAgain(node: node.id), after: backoff.pause(after: attempts + 1))
     }

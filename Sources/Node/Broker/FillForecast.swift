@@ -1,16 +1,16 @@
 import Essentials
 
-/// When a disk will be full if it goes on filling as it did in the last hour.
+/// Estimates when a disk will be full, from a moving average of its fill rate over the last hour.
 struct FillForecast: Sendable {
     private var last: (free: Int64, time: MonotonicTime)?
-    /// Bytes a second that are used up, and how much of the hour has been measured: from 0 to 1.
+    /// The fill rate in bytes per second, and the fraction of the window that has been sampled.
     private var rate = 0.0
     private var weight = 0.0
 
     private static let window = 3_600.0
-    /// With less than some minutes measured, one new segment would look like a trend.
+    /// With less than a few minutes of samples, one new segment would look like a trend.
     private static let leastWeight = 0.08
-    /// A forecast further ahead than this is of no use for planning.
+    /// Forecasts beyond this are not reported.
     private static let horizon = Duration.seconds(365 * 86_400)
 
     mutating func see(free: Int64, now: MonotonicTime) {
@@ -22,7 +22,7 @@ struct FillForecast: Sendable {
         weight += (1 - weight) * share
     }
 
-    /// `nil` if the disk does not fill, or it is too early to tell.
+    /// `nil` if the disk is not filling, or there are too few samples.
     var timeUntilFull: Duration? {
         guard let last, weight >= Self.leastWeight, rate > 0 else { return nil }
         let seconds = Double(max(0, last.free)) / (rate / weight)

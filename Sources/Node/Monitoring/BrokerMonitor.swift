@@ -10,7 +10,7 @@ import Replicas
 import Storage
 import Telemetry
 
-/// How a broker does, for monitoring.
+/// A broker's health checks and metrics.
 final class BrokerMonitor: Monitor {
     private let configuration: NodeConfiguration
     private let node: NodeMeasures
@@ -20,7 +20,7 @@ final class BrokerMonitor: Monitor {
     private let load: LoadReporter
     private let groups: GroupLags
     private let queues: QueueRegistry
-    /// The leader of the metadata quorum as last heard of.
+    /// Returns the last known leader of the metadata quorum.
     private let controller: @Sendable () async -> NodeID?
 
     init(
@@ -57,21 +57,21 @@ final class BrokerMonitor: Monitor {
         if standing.isFenced {
             return .bad(
                 reason:
-                    "the broker is fenced: the active controller has not let it serve yet, or does so no "
-                    + "longer; its log says why")
+                    "the broker is fenced: the active controller has not unfenced it yet, or has fenced it "
+                    + "again; see the broker's log")
         }
         guard standing.unconfirmedTime == .zero else {
             return .bad(
-                reason: "no controller has confirmed this broker for "
+                reason: "heartbeats to the active controller have failed for "
                     + "\(standing.unconfirmedMilliseconds) ms; see `millrace quorum status`")
         }
         return .good
     }
 
     func safetyOfStop() async -> HealthVerdict {
-        // What this broker knows of others may be old.
+        // Without heartbeats, this broker's metadata may be stale.
         if !lifecycle.isFenced, case .bad(let reason) = membership {
-            return .bad(reason: "it is not known who else is in sync: " + reason)
+            return .bad(reason: "the current ISRs are unknown: " + reason)
         }
         return metadata.current.safetyOfStop(
             of: configuration.nodeID, ready: lifecycle.readiness?.readyBrokers)
@@ -110,7 +110,7 @@ final class BrokerMonitor: Monitor {
         }
         var all = ReplicaMeasures()
         for share in shares {
-            // The loops end when the broker does.
+            // This fails only when the broker is shutting down.
             if let measures = try? await share.get() { all += measures }
         }
         return all

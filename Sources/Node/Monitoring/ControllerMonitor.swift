@@ -13,9 +13,10 @@ import RPC
 import Raft
 import Telemetry
 
-/// How a controller does, for monitoring.
+/// A controller's health checks and metrics.
 ///
-/// `@unchecked Sendable`: the quorum, the controller and `activeSince` are touched on `eventLoop` only, and all else is constant.
+/// `@unchecked Sendable`: the quorum, the controller and `activeSince` are confined to `eventLoop`; the rest is
+/// constant.
 final class ControllerMonitor: Monitor, @unchecked Sendable {
     private let configuration: NodeConfiguration
     private let node: NodeMeasures
@@ -23,7 +24,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
     private let quorum: any QuorumControl
     private let controller: ActiveController
     private let forwarder: ActiveControllerForwarder
-    /// When this controller last became the active one, in milliseconds since 1970.
+    /// When this controller last became active, in milliseconds since the Unix epoch.
     var activeSince: Int64?
 
     private static let patience = Duration.seconds(3)
@@ -46,7 +47,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
         guard leader != nil else {
             return .bad(
                 reason:
-                    "this controller knows no leader of the metadata quorum; see `millrace quorum status`"
+                    "this controller knows of no metadata quorum leader; see `millrace quorum status`"
             )
         }
         return .good
@@ -65,17 +66,17 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
                 of: configuration.nodeID, in: answer, maxSilence: configuration.quorumFetchTimeout)
         } catch {
             return .bad(
-                reason: "the quorum's leader does not say who else is there: \(error)")
+                reason: "failed to get the quorum's status from its leader: \(error)")
         }
     }
 
-    /// Whether a majority of voters remains that is caught up; a voter that still refetches its log cannot vote.
+    /// Returns whether a caught-up majority of voters would remain; a voter that is refetching its log cannot vote.
     static func safetyOfStop(
         of controller: NodeID, in quorum: WireDescribeQuorumResponse, maxSilence: Duration
     ) -> HealthVerdict {
         let voters = quorum.voters
         guard voters.contains(where: { $0.id == controller.rawValue }) else { return .good }
-        // The leader has heard of itself just now, by the clock from which all these times are.
+        // The leader's own entry holds the current time on the leader's clock, which all these timestamps use.
         let now = voters.filter(\.hasLastFetchTimestamp).map(\.lastFetchTimestamp).max() ?? 0
         let others = voters.filter { voter in
             voter.id != controller.rawValue && voter.hasLastCaughtUpTimestamp
@@ -88,7 +89,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
                     + "\(voters.count) voters, and needs \(majority) of them; "
                     + (voters.count < 3
                         ? "add voters with `millrace quorum add-voter`"
-                        : "start the others first, or wait until they are back"))
+                        : "start the other controllers first, or wait for them to catch up"))
         }
         return .good
     }
@@ -110,7 +111,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
                 activeSince: self.activeSince,
                 image: self.controller.committed)
         }.get()
-        // The loop ends with the controller.
+        // This fails only when the controller is shutting down.
         guard let view else { return }
         let knowsLeader = view.quorum.leader == nil ? 0 : 1
         samples.add(NodeMetrics.ready, knowsLeader)
@@ -135,7 +136,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
             if let end = voter.logEndOffset {
                 samples.add(NodeMetrics.voterLag, max(0, leading.logEndOffset - end), labels)
             }
-            // A new leader has never heard of the one whose death it was elected for.
+            // A new leader has had no contact with the failed leader that it replaced.
             if let time = voter.lastFetchTimestamp ?? since {
                 samples.add(
                     NodeMetrics.voterSilence, Duration.milliseconds(max(0, now - time)), labels)
@@ -156,7 +157,7 @@ final class ControllerMonitor: Monitor, @unchecked Sendable {
 }
 
 extension MetricsRegistry {
-    /// Makes the counters, so that Prometheus sees the first election as a change from 0.
+    /// Creates the counters, so that Prometheus sees the first election as a change from 0.
     func beginCountingElections() {
         for reason in ElectionReason.allCases {
             _ = counter(NodeMetrics.elections, [("reason", "\(reason)")])

@@ -7,10 +7,9 @@ import NodeCore
 import Replicas
 import Synchronization
 
-/// How far the consumer groups that this broker coordinates are behind.
+/// Measures the lag of the consumer groups that this broker coordinates.
 ///
-/// Only the leaders of the partitions know where these end, so they are asked: once when metrics are read, and not
-/// again for a while.
+/// End offsets are requested from the partition leaders when metrics are scraped, and the result is cached.
 final class GroupLags: Sendable {
     struct Subject: Hashable, Sendable {
         var group: String
@@ -19,7 +18,7 @@ final class GroupLags: Sendable {
 
     struct Lag: Sendable {
         var records: Int64 = 0
-        /// How long the oldest of them has been there.
+        /// The age of the oldest unconsumed record.
         var time = Duration.zero
     }
 
@@ -33,16 +32,14 @@ final class GroupLags: Sendable {
     private let partitions: PartitionService
     private let eventLoop: any EventLoop
     private let names: MeasuredNames
-    // A lock, because metrics may be read by several at a time.
+    // A lock, because scrapes may be concurrent.
     private let state = Mutex(State())
 
-    /// What was measured holds for so long.
     private static let lifetime = Duration.seconds(10)
     private static let patience = TimeAmount.seconds(5)
-    /// The most partitions of groups that are asked for.
     private static let maxPartitions = 50_000
 
-    /// - Parameter maxGroups: how many are measured each for itself; the others are added up.
+    /// - Parameter maxGroups: the number of groups with their own label; the rest are aggregated.
     init(
         _ groups: GroupService, partitions: PartitionService, on eventLoop: any EventLoop,
         maxGroups: Int
@@ -93,7 +90,7 @@ final class GroupLags: Sendable {
 
     private typealias Position = (group: String, position: GroupPosition)
 
-    /// The positions of all groups whose coordinator responds now.
+    /// Returns the positions of all groups whose coordinator is available.
     private func positions() async -> [Position] {
         var positions: [Position] = []
         let image = groups.metadata.current
@@ -117,7 +114,7 @@ final class GroupLags: Sendable {
         return positions
     }
 
-    /// Calls a service as a client would that leaves it to brokers to find leaders.
+    /// Calls a service with forwarding to partition leaders enabled.
     private func ask<Answer: Sendable>(
         _ body: @escaping @Sendable (ServiceCall<Answer>) -> Void
     ) async throws -> Answer {
@@ -128,7 +125,7 @@ final class GroupLags: Sendable {
                     mayBePassedOn: true
                 ) { continuation.resume(with: $0) }
                 eventLoop.scheduleTask(in: Self.patience) {
-                    call.fail(Failure(.requestTimedOut, "no answer in time"))
+                    call.fail(Failure(.requestTimedOut, "the request timed out"))
                 }
                 body(call)
             }

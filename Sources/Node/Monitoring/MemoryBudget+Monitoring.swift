@@ -5,10 +5,9 @@ import Port
 import Telemetry
 
 extension MemoryBudget {
-    /// A pool that is exhausted for this long without a break is a health finding.
+    /// A pool that is continuously exhausted for this long is a health finding.
     private static let findingTime = Duration.seconds(30)
 
-    /// The pools that stay exhausted, each in a sentence with the next step.
     var problems: [String] {
         MemoryPool.allCases.compactMap { pool in
             let usage = usage(of: pool)
@@ -37,7 +36,7 @@ extension MemoryBudget {
 
     /// Returns freed memory to the system after each overload, until the task is cancelled.
     ///
-    /// The allocator would keep it for the thread that freed it, so that each event loop could grow to the whole budget.
+    /// Otherwise the allocator keeps it per thread, and each event loop could grow to the whole budget.
     func trimHeapAfterOverloads() async {
         var last = 0
         while (try? await Task.sleep(for: .seconds(1))) != nil {

@@ -4,10 +4,9 @@ import NodeCore
 import RPC
 import Telemetry
 
-/// The pages by which a node is watched: `/metrics` for Prometheus, and three that say with their status whether
-/// something is so, as load balancers and Kubernetes ask it.
+/// Serves `/metrics` for Prometheus, and the health checks for load balancers and Kubernetes.
 enum MonitoringPages {
-    /// - Parameter liveness: bad only if the process should be restarted.
+    /// - Parameter liveness: unhealthy only if the process should be restarted.
     static func register(
         _ monitor: any Monitor, authorizer: Authorizer, in router: inout Router,
         liveness: @escaping @Sendable () -> HealthVerdict = { .good }
@@ -29,7 +28,7 @@ enum MonitoringPages {
         }
     }
 
-    /// Fails the call if its caller may not describe the cluster, and returns whether it may.
+    /// Returns whether the caller may describe the cluster, and fails the call otherwise.
     private static func admit(_ call: ServerCall, by authorizer: Authorizer) -> Bool {
         do throws(Failure) {
             try authorizer.require(.describeCluster, of: call.caller)
@@ -49,7 +48,7 @@ enum MonitoringPages {
         }
     }
 
-    /// Works the answer out off the event loop, and gives it there.
+    /// Computes the response off the event loop, and sends it on the loop.
     private static func answer(
         _ call: ServerCall, _ body: @escaping @Sendable () async -> @Sendable () -> Void
     ) {

@@ -8,8 +8,7 @@ import RPC
 import Synchronization
 import Telemetry
 
-/// What is measured and logged in the same way in brokers and controllers: the process, its connections and calls, and
-/// whatever is counted through swift-metrics.
+/// The metrics and logging common to brokers and controllers: process, connections, requests and swift-metrics.
 final class NodeMeasures: Sendable {
     private struct Sources {
         var calls: [CallMeters] = []
@@ -18,19 +17,17 @@ final class NodeMeasures: Sendable {
         var audit: AuditFile?
     }
 
-    /// Is told of slow and failed calls.
+    /// Logs slow and failed requests.
     let callLog: CallLog
     let registry: MetricsRegistry
-    /// The node's one memory budget.
     let memory: MemoryBudget
     let limitRefusals: LimitRefusals
     private let configuration: NodeConfiguration
     private let thresholds: LogThresholds?
     private let start = SystemClock.unixMilliseconds
-    // A lock, because doors and listeners come up after whoever reads the metrics.
+    // A lock, because handlers and listeners are added after scrapes can start.
     private let sources = Mutex(Sources())
 
-    /// - Parameter thresholds: where the process's loggers look how much is logged.
     init(
         _ configuration: NodeConfiguration, registry: MetricsRegistry,
         thresholds: LogThresholds?, logger: Logger
@@ -43,7 +40,7 @@ final class NodeMeasures: Sendable {
         callLog = CallLog(slowTime: configuration.slowCallTime, logger: logger.of(.calls))
     }
 
-    /// Logs as the cluster's configs say from now on.
+    /// Applies the dynamic logging configs in `image`.
     func follow(_ image: MetadataImage) {
         let settings = image.settings(of: .broker(configuration.nodeID), node: configuration)
         thresholds?.update(settings.logLevels)
@@ -62,13 +59,13 @@ final class NodeMeasures: Sendable {
 
     private var certificates: [TLSContext.Expiry] { sources.withLock { $0.tls }?.expiries ?? [] }
 
-    /// The health findings of the process, each in a sentence with the next step.
+    /// The health findings of the process.
     var problems: [String] {
         memory.problems + [sources.withLock { $0.audit }?.problem].compactMap { $0 }
             + certificateProblems
     }
 
-    /// The certificates that have expired or soon will.
+    /// The findings for certificates that have expired or expire soon.
     private var certificateProblems: [String] {
         certificates.compactMap { certificate in
             let left = Duration.seconds(certificate.time - SystemClock.unixMilliseconds / 1_000)

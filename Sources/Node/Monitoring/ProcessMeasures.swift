@@ -2,11 +2,11 @@ import Glibc
 import NodeCore
 import Telemetry
 
-/// What the system knows of this process.
+/// The operating system's metrics for this process.
 enum ProcessMeasures {
-    /// - Parameter start: when the node was started, in milliseconds since 1970.
+    /// - Parameter start: the node's start time, in milliseconds since the Unix epoch.
     static func add(to samples: inout MetricSamples, start: Int64) {
-        // In millionths of a second, on every system (POSIX, clock(3)).
+        // POSIX defines the unit of clock(3) as microseconds.
         samples.add(NodeMetrics.cpuTime, Double(clock()) / 1e6)
         if let pages = residentPages {
             samples.add(NodeMetrics.residentMemory, pages * sysconf(Int32(_SC_PAGESIZE)))
@@ -20,7 +20,7 @@ enum ProcessMeasures {
         samples.add(NodeMetrics.startTime, Double(start) / 1e3)
     }
 
-    /// The second number of `/proc/self/statm` (proc(5)).
+    /// The second field of `/proc/self/statm` (proc(5)).
     private static var residentPages: Int? {
         let descriptor = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
@@ -37,7 +37,7 @@ enum ProcessMeasures {
         defer { closedir(directory) }
         var count = 0
         while readdir(directory) != nil { count += 1 }
-        // Without `.`, `..`, and the descriptor by which the folder is read.
+        // Excludes `.`, `..`, and the directory's own descriptor.
         return max(0, count - 3)
     }
 }

@@ -6,7 +6,7 @@ import Replicas
 import Replication
 import Storage
 
-/// What monitoring wants to know of the replicas of one or more event loops.
+/// The metrics of the replicas on one or more event loops.
 struct ReplicaMeasures: Sendable {
     struct Lag: Sendable {
         var records: Int64 = 0
@@ -16,15 +16,15 @@ struct ReplicaMeasures: Sendable {
     var leading = 0
     var following = 0
     var offline = 0
-    /// Those that wait for a leader or for their log.
+    /// The replicas that are waiting for a leader or for their log to open.
     var others = 0
-    /// The greatest for each follower.
+    /// The maximum lag of each follower.
     var followers: [NodeID: Lag] = [:]
     var waitingWrites = 0
     var waitingFetches = 0
-    /// The bytes of the logs that are led here, by the label of their topic.
+    /// The size in bytes of the logs that this broker leads, by topic label.
     var topicSizes: [String: Int] = [:]
-    /// How long the event loop has let the question wait, by the loop's place.
+    /// The scheduling delay of each event loop, by index.
     var loopDelays: [Int: Duration] = [:]
 
     static func += (measures: inout ReplicaMeasures, more: ReplicaMeasures) {
@@ -47,7 +47,7 @@ struct ReplicaMeasures: Sendable {
 }
 
 extension ReplicaShard {
-    /// Looks at every replica; only when somebody asks for metrics.
+    /// Scans all replicas; called only when metrics are scraped.
     func measure() -> ReplicaMeasures {
         eventLoop.preconditionInEventLoop()
         let now = now

@@ -2,23 +2,23 @@ package import Essentials
 import HashTreeCollections
 package import Metadata
 
-/// How many partitions of a cluster lack something.
+/// Counts a cluster's under-replicated, under-min-ISR and offline partitions.
 package struct ClusterHealth: Sendable, Equatable {
     package var partitions = 0
     package var underReplicated = 0
     package var underMinISR = 0
     package var offline = 0
-    /// Those that any of these is true of, by name.
+    /// The partitions in any of these states, sorted by name.
     package var troubled: [HealthSummary.Trouble] = []
 
-    /// Looks at every partition, which takes milliseconds where there are many: not for an event loop.
+    /// Scans all partitions, which can take milliseconds; do not call it on an event loop.
     package init(_ image: MetadataImage) {
         for topic in image.topics.values {
             for (number, state) in topic.partitions.enumerated() {
                 partitions += 1
                 let wanted = state.finalReplicas.count
                 guard state.isr.count < wanted || state.leader == nil else { continue }
-                // As for the leader, replicas that are being added do not raise the minimum.
+                // As on the leader, replicas that are being added do not raise min ISR.
                 let minimum = image.minInSyncReplicas(
                     topic: topic.name, replicas: state.settledReplicas.count)
                 if state.isr.count < wanted { underReplicated += 1 }
@@ -35,20 +35,21 @@ package struct ClusterHealth: Sendable, Equatable {
 }
 
 extension MetadataImage {
-    /// Whether all partitions keep the in-sync replicas that `acks=all` writes need when `broker` stops.
+    /// Returns whether `broker` can stop without taking a partition below min ISR.
     ///
-    /// - Parameter ready: the epochs of the brokers that count (C16); `nil` to count all.
+    /// - Parameter ready: the epochs of the ready brokers; `nil` to count all brokers.
     package func safetyOfStop(of broker: NodeID, ready: [NodeID: BrokerEpoch]? = nil) -> HealthVerdict {
         var needed: [String] = []
         var awaited: Set<NodeID> = []
         for id in partitions(on: broker).sorted() {
             guard let topic = topics[id.topic], let state = partition(id) else { continue }
             let minimum = minInSyncReplicas(topic: topic.name, replicas: state.replicas.count)
-            // Where nobody is in sync, this replica may be the one that is waited for.
+            // With an empty ISR, the election may be waiting for this replica.
             let isNeeded =
                 state.isr.contains(broker) ? state.isr.count <= minimum : state.isr.isEmpty
             if isNeeded { needed.append("\(topic.name)-\(id.partition)") }
             guard let ready, state.isr.contains(broker) else { continue }
+            // C16: only a broker that is ready in its current registration counts for another's stop.
             let unready = state.isr.filter { $0 != broker && ready[$0] != brokers[$0]?.epoch }
             if state.isr.count - unready.count <= minimum { awaited.formUnion(unready) }
         }
@@ -58,13 +59,13 @@ extension MetadataImage {
             return .bad(
                 reason:
                     "without broker \(broker), min.insync.replicas would depend on broker \(ids), "
-                    + "which is not ready; wait for that, and see its /readyz for the reason")
+                    + "which is not ready; wait until it is, and see its /readyz for the reason")
         }
         let shown = needed.prefix(3).joined(separator: ", ")
         return .bad(
             reason: "\(counted(needed.count, "partition")) "
                 + "(\(shown)\(needed.count > 3 ? ", ..." : "")) would have fewer in-sync replicas than "
-                + "min.insync.replicas without broker \(broker); wait until others have caught up, or "
-                + "give topics with a single replica more of them")
+                + "min.insync.replicas without broker \(broker); wait for other replicas to catch up, or "
+                + "increase the replication factor of topics with a single replica")
     }
 }

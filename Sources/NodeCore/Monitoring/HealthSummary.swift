@@ -1,27 +1,26 @@
 package import Essentials
 
-/// The most important thing to say of a cluster.
+/// A one-line summary of a cluster's most important health finding.
 package struct HealthSummary: Sendable, Equatable {
-    /// What is known of a cluster that has an active controller.
+    /// The state of a cluster that has an active controller.
     package struct Facts: Sendable {
         package var controllers = 0
-        /// The voters that the quorum's leader does not hear from, by their ids.
+        /// The IDs of the voters that are not in contact with the quorum leader.
         package var silentVoters: [Int32] = []
         package var brokers = 0
-        /// The brokers that are fenced, by their ids, and whether any of them has replicas.
+        /// The IDs of the fenced brokers, and whether any of them has replicas.
         package var fencedBrokers: [Int32] = []
         package var fencedHaveReplicas = false
         package var hasActiveBroker = true
         package var partitions = 0
-        /// The partitions with fewer in-sync replicas than they should have.
         package var troubled: [Trouble] = []
-        /// What nodes say is wrong with them, and notes on what nobody can mend.
+        /// The findings that nodes report, including informational notes.
         package var problems: [HealthFinding] = []
 
         package init() {}
     }
 
-    /// A partition that lacks an in-sync replica.
+    /// An under-replicated or offline partition.
     package struct Trouble: Sendable, Equatable {
         let topic: String
         let partition: Int32
@@ -37,9 +36,9 @@ package struct HealthSummary: Sendable, Equatable {
     }
 
     package let sentence: String
-    /// Whether nobody has to do anything.
+    /// Whether no operator action is needed.
     package let isGood: Bool
-    /// All that nodes report, of which the sentence has at most one.
+    /// All problems that nodes report; `message` includes at most one.
     package private(set) var problems: [String] = []
 
     package init(sentence: String, isGood: Bool) {
@@ -47,14 +46,14 @@ package struct HealthSummary: Sendable, Equatable {
         self.isGood = isGood
     }
 
-    /// - Parameter listsProblems: whether the caller shows `problems` too, so that the sentence need not refer to them.
+    /// - Parameter listsProblems: whether the caller also shows `problems`, so that `message` need not refer to them.
     package init(_ facts: Facts, listsProblems: Bool = false) {
         let problems = facts.problems.filter { !$0.isNote }.map(\.text)
         let note = facts.problems.first(where: \.isNote).map { ". \($0.text)" } ?? ""
         let (down, silentVoters, troubled) = (
             facts.fencedBrokers, facts.silentVoters, facts.troubled
         )
-        // Such a node runs, with a new disk or a stalled event loop, so starting it is the wrong advice.
+        // Such a node is running, with a new disk or a stalled event loop, so "start it" would be wrong advice.
         func cause(ofAny nodes: [Int32]) -> String? {
             facts.problems.first { finding in
                 nodes.contains { NodeID($0) == finding.unavailableNode }
@@ -72,9 +71,9 @@ package struct HealthSummary: Sendable, Equatable {
         } else if !refusing.isEmpty {
             self.init(
                 sentence:
-                    "\(Self.count(refusing)) refusing acks=all writes, as too few replicas are in sync: "
+                    "\(Self.count(refusing)) below min.insync.replicas and rejecting acks=all writes: "
                     + (start
-                        ?? "wait until they have caught up; if that doesn't happen, see the brokers' logs"),
+                        ?? "wait for the replicas to catch up; if they don't, see the brokers' logs"),
                 isGood: false)
         } else if let cause = voterCause ?? brokerCause {
             self.init(sentence: cause, isGood: false)
@@ -85,16 +84,16 @@ package struct HealthSummary: Sendable, Equatable {
         } else if !silentVoters.isEmpty {
             self.init(
                 sentence:
-                    "\(Self.names("controller", silentVoters)) can't be reached, and the cluster may not "
+                    "\(Self.names("controller", silentVoters)) can't be reached, and the quorum may not "
                     + "survive the loss of another one: start \(silentVoters.count == 1 ? "it" : "them")",
                 isGood: false)
         } else if let first = down.first {
             self.init(
                 sentence:
-                    "\(Self.names("broker", down)) \(down.count == 1 ? "is" : "are") down, everything is "
-                    + "served by others: start \(down.count == 1 ? "it" : "them"); if that can't be done, "
+                    "\(Self.names("broker", down)) \(down.count == 1 ? "is" : "are") down, but all partitions "
+                    + "are available: start \(down.count == 1 ? "it" : "them"); if that is not possible, "
                     + (facts.fencedHaveReplicas
-                        ? "add a broker where too few are left, and run `millrace partition reassign --drain \(first)`"
+                        ? "add a broker if too few remain, and run `millrace partition reassign --drain \(first)`"
                         : "run `millrace cluster unregister \(first)`"),
                 isGood: false)
         } else if let problem = problems.first {
@@ -107,9 +106,10 @@ package struct HealthSummary: Sendable, Equatable {
         } else if !troubled.isEmpty {
             self.init(
                 sentence:
-                    "\(Self.count(troubled)) catching up, and nothing has to be done: see `millrace topic"
+                    "\(Self.count(troubled)) catching up, and no action is needed: see `millrace topic"
                     + " list --under-replicated`\(note)", isGood: true)
         } else {
+            // H1: healthy only if nothing is down, unreachable or out of sync; the branches above cover each case.
             let partitions =
                 switch facts.partitions {
                 case 0: "no topics yet"

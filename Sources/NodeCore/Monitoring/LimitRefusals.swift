@@ -5,20 +5,20 @@ package import Logging
 import Synchronization
 package import Telemetry
 
-/// Counts and logs the requests that a limit on state refuses, and reports recent ones to `millrace cluster health`.
+/// Counts and logs requests rejected by a limit on client state, and reports recent ones as health findings.
 package final class LimitRefusals: Sendable {
     private struct Refusal {
         var time: MonotonicTime
         var message: String
     }
 
-    /// For each setting, one refusal is logged in this time.
+    /// At most one rejection per setting is logged in this interval.
     private static let logInterval = Duration.seconds(10)
     private static let findingLifetime = Duration.seconds(30)
 
     private let counters: [String: Counter]
     private let logger: Logger
-    // A lock, because requests are refused on all event loops.
+    // A lock, because requests are rejected on all event loops.
     private let logged = Mutex<[String: Refusal]>([:])
 
     package init(registry: MetricsRegistry, logger: Logger) {
@@ -27,7 +27,7 @@ package final class LimitRefusals: Sendable {
             all.groupStateMaxBytes, all.shareStateMaxBytes, all.transactionStateMaxBytes,
             all.producerStateMaxBytes, all.maxBrokerPartitions,
         ]
-        // Created now, so that Prometheus sees the first refusal as a change from 0.
+        // Created eagerly, so that Prometheus sees the first rejection as a change from 0.
         counters = Dictionary(
             uniqueKeysWithValues: settings.map { setting in
                 (
@@ -48,13 +48,13 @@ package final class LimitRefusals: Sendable {
         }
         guard isLogged else { return }
         logger.warning(
-            "a request was refused because a limit is reached",
+            "rejected a request that would exceed a limit",
             metadata: ["setting": "\(setting)", "reason": "\(failure.message)"])
     }
 
     package var problems: [String] {
         let now = SystemClock.now
         return logged.withLock { $0 }.values.filter { now < $0.time + Self.findingLifetime }
-            .map { "a request was just refused: \($0.message)" }.sorted()
+            .map { "a request was recently rejected: \($0.message)" }.sorted()
     }
 }

@@ -2,15 +2,14 @@ package import Configuration
 package import Logging
 import Synchronization
 
-/// How much is logged now: the loggers of a process look here for every message, so that it can be changed while they
-/// are in use.
+/// The current log levels, which all loggers read for every message so that they can change at run time.
 package final class LogThresholds: Sendable {
     private static let bits = 3
     private static let levels: [Logger.Level] = [
         .trace, .debug, .info, .notice, .warning, .error, .critical,
     ]
 
-    /// The level of each part by its place, and above them the general one: a look costs a single load.
+    /// The default level and each component's level, packed so that a lookup is a single load.
     private let packed: Atomic<UInt64>
 
     package init(_ levels: LogLevels) {
@@ -21,7 +20,7 @@ package final class LogThresholds: Sendable {
         packed.store(Self.pack(levels), ordering: .relaxed)
     }
 
-    /// - Parameter part: `nil` for what belongs to none.
+    /// Returns a component's level, or the default level for `nil`.
     package func level(of part: LogLevels.Part?) -> Logger.Level {
         let index = (packed.load(ordering: .relaxed) >> (Self.place(of: part) * Self.bits)) & 7
         return Self.levels[Int(index)]
@@ -49,10 +48,10 @@ package final class LogThresholds: Sendable {
 }
 
 extension Logger {
-    /// The metadata key that tells which part of a node a message comes from.
+    /// The metadata key for the component that logged a message.
     package static let partKey = "part"
 
-    /// The same logger for one part of a node, which may have a level of its own.
+    /// Returns this logger for a component, which may have its own level.
     package func of(_ part: LogLevels.Part) -> Logger {
         var logger = self
         logger[metadataKey: Self.partKey] = "\(part.rawValue)"

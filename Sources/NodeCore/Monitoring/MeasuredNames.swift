@@ -1,14 +1,14 @@
 import Synchronization
 
-/// Which topics, or groups, have metrics of their own: the first ones that are used, up to a limit.
+/// Limits metric cardinality: the first topics or groups to be used get their own label, and the rest are aggregated.
 ///
-/// All others are added up. Whoever counts with them goes on doing so, because a counter must not fall.
+/// Traffic that is aggregated stays so, because a counter must not decrease.
 package final class MeasuredNames: Sendable {
-    /// The label of what is added up; no topic can have this name.
+    /// The label of the aggregate, which is not a valid topic name.
     static let others = "(others)"
 
     private let limit: Int
-    // A lock, because partitions of a topic are on all event loops; taken when one of them begins to be used.
+    // A lock, because a topic's partitions are on all event loops.
     private let names = Mutex<Set<String>>([])
 
     package init(limit: Int) {
@@ -24,6 +24,6 @@ package final class MeasuredNames: Sendable {
         }
     }
 
-    /// There is no such topic any more, and another one gets its place.
+    /// Frees the label of a deleted topic.
     package func forget(_ name: String) { names.withLock { _ = $0.remove(name) } }
 }

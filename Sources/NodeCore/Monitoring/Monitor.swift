@@ -1,18 +1,17 @@
 package import Telemetry
 
-/// What monitoring may ask of a node; `MonitoringPages` has it answered over HTTP.
+/// A node's health checks and metrics, which `MonitoringEndpoints` serves over HTTP.
 package protocol Monitor: Sendable {
-    /// Whether clients should be sent here.
+    /// Returns whether clients should be routed to this node.
     func readiness() async -> HealthVerdict
-    /// Whether the node may be stopped, as things are now, without anybody else missing it.
+    /// Returns whether the node can stop now without taking a partition below min ISR, or the quorum below a majority.
     func safetyOfStop() async -> HealthVerdict
-    /// Adds everything that is measured; counters are never reset.
+    /// Adds all metrics; counters are never reset.
     func measure(into samples: inout MetricSamples) async
 }
 
-/// Whether something is as it should be.
 package enum HealthVerdict: Sendable, Equatable {
     case good
-    /// - Parameter reason: for people; says what to do where something can be done.
+    /// - Parameter reason: a human-readable explanation, with the next step if there is one.
     case bad(reason: String)
 }

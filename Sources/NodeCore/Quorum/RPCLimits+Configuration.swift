@@ -3,7 +3,6 @@ package import Port
 package import RPC
 
 extension RPCLimits {
-    /// What a node's server allows its clients.
     package init(_ configuration: NodeConfiguration) {
         self.init()
         maxMessageBytes = configuration.requestMaxBytes
@@ -11,7 +10,6 @@ extension RPCLimits {
 }
 
 extension MemoryLimits {
-    /// The sizes of a node's memory pools.
     package init(_ configuration: NodeConfiguration) {
         self.init()
         requests = configuration.queuedMaxRequestBytes
@@ -21,7 +19,6 @@ extension MemoryLimits {
 }
 
 extension PortLimits {
-    /// How many connections a node keeps, and for how long.
     package init(_ configuration: NodeConfiguration) {
         self.init()
         maxConnections = configuration.maxConnections

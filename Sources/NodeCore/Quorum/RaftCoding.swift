@@ -6,7 +6,7 @@ import PeerProtos
 import Quorum
 import Raft
 
-// The state machine's messages and those on the wire: Protocols/millrace/internal/v1/raft.proto.
+// Conversions between Raft messages and their wire format, Protocols/millrace/internal/v1/raft.proto.
 
 extension NodeID {
     /// -1 on the wire means none.
@@ -133,7 +133,7 @@ extension FetchRequest {
 }
 
 extension FetchResponse {
-    /// The spans of its records are not on the wire; the node reads them from the batches.
+    /// Leaves the record spans empty; the node derives them from the batches.
     init(_ wire: WireFetchLogResponse) {
         let outcome: Outcome =
             switch wire.status {
@@ -159,7 +159,7 @@ extension FetchResponse {
             outcome: outcome)
     }
 
-    /// Everything but the record batches.
+    /// The wire message, without the record batches.
     var wire: WireFetchLogResponse {
         var wire = WireFetchLogResponse()
         wire.leaderEpoch = epoch.rawValue
@@ -236,7 +236,7 @@ extension FetchSnapshotResponse {
             outcome: outcome)
     }
 
-    /// Everything but the bytes.
+    /// The wire message, without the snapshot data.
     var wire: WireFetchSnapshotResponse {
         var wire = WireFetchSnapshotResponse()
         wire.leaderEpoch = epoch.rawValue
@@ -280,14 +280,13 @@ extension Endpoint {
     }
 }
 
-/// An answer that says where the leader listens which it names.
+/// A response that may include the current leader's endpoint.
 protocol NamesLeader {
     var hasLeaderEndpoint: Bool { get }
     var leaderEndpoint: WireNodeEndpoint { get set }
 }
 
 extension NamesLeader {
-    /// Where that leader listens; `nil` if the answer does not say.
     var namedLeader: Endpoint? { hasLeaderEndpoint ? Endpoint(leaderEndpoint) : nil }
 }
 

@@ -9,9 +9,9 @@ package import RPC
 import Raft
 import SwiftProtobuf
 
-/// Asks the other replicas of the metadata log over gRPC, one connection for each.
+/// Sends Raft requests over gRPC, with one connection per peer.
 ///
-/// `@unchecked Sendable`: all state is touched on `eventLoop` only.
+/// `@unchecked Sendable`: all state is confined to `eventLoop`.
 package final class RaftPeers: QuorumPeers, @unchecked Sendable {
     private let clusterID: String
     private let eventLoop: any EventLoop
@@ -20,7 +20,6 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
     private var clients: [NodeID: RPCClient] = [:]
     package var onDisconnect: ((NodeID) -> Void)?
 
-    /// - Parameter eventLoop: the node's, on which all of this is used.
     package init(
         clusterID: String, eventLoop: any EventLoop,
         credentials: CallCredentials = CallCredentials(), logger: Logger
@@ -41,7 +40,7 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
         completion: @escaping @Sendable (Result<PeerResponse, Failure>) -> Void
     ) {
         let client = client(of: peer, at: address)
-        // The state machine spaces its attempts, and knows better which of them are urgent.
+        // The Raft state machine has its own backoff, and knows which requests are urgent.
         client.resetBackoff()
         let call = Call(client: client, timeout: timeout, completion: completion)
         switch request.content {
@@ -98,7 +97,7 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
         }
     }
 
-    /// The connection to a replica, at the address that it has now.
+    /// Returns the client for a peer, replacing it if the peer's address has changed.
     private func client(of peer: NodeID, at address: Endpoint) -> RPCClient {
         if let known = clients[peer] {
             if known.host == address.host, known.port == address.port { return known }
@@ -113,7 +112,6 @@ package final class RaftPeers: QuorumPeers, @unchecked Sendable {
         return client
     }
 
-    /// One request under way.
     private struct Call {
         let client: RPCClient
         let timeout: Duration

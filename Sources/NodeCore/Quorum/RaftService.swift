@@ -18,9 +18,9 @@ enum RaftPath {
     static let updateVoter = "/millrace.internal.v1.Raft/UpdateVoter"
 }
 
-/// `millrace.internal.v1.Raft`: what controllers answer the other replicas of the metadata log.
+/// Serves `millrace.internal.v1.Raft` on controllers, for the other replicas of the metadata log.
 package struct RaftService: Sendable {
-    /// Answers a request of a replica that belongs to the cluster with this id, on any thread.
+    /// Handles a request from a replica of the given cluster; may respond on any thread.
     package typealias Receiver =
         @Sendable (
             _ request: PeerRequest, _ clusterID: String,
@@ -72,7 +72,7 @@ package struct RaftService: Sendable {
         }
     }
 
-    /// - Parameter read: the cluster that the sender belongs to, and what it asks.
+    /// - Parameter read: extracts the sender's cluster ID and the request.
     private func serve<Request: Message>(
         _ path: String, in router: inout Router,
         read: @escaping @Sendable (Request) -> (clusterID: String, PeerRequest)

@@ -5,10 +5,9 @@ import Glibc
 import Storage
 import Synchronization
 
-/// The audit log of `audit.log.file`: one JSON line for each event, written off the event loops; usable on any thread.
+/// Writes `audit.log.file`, one JSON line per event, off the event loops; thread-safe.
 ///
-/// Every event is either written or counted in a line of the kind `dropped` (X10). The file is opened for each batch of
-/// lines, so another tool may rename or remove it at any time.
+/// The file is reopened for each batch of lines, so another tool may rename or remove it at any time.
 package final class AuditFile: Sendable {
     enum Event: String {
         case authentication, authorization, change
@@ -18,13 +17,13 @@ package final class AuditFile: Sendable {
         case success, failure, denied
         /// Some of the partitions were changed.
         case partial
-        /// It would be denied, but `authorization` is `log`.
+        /// The request would have been denied, but `authorization` is `log`.
         case unenforced
-        /// The client has left or the request has timed out; the change may have been made.
+        /// The client disconnected or the request timed out; the change may have been applied.
         case unknown
     }
 
-    /// Names and values, in their order; those without a value are left out.
+    /// Ordered JSON fields; those with a `nil` value are omitted.
     typealias Fields = KeyValuePairs<String, String?>
 
     private struct Source: Hashable {
@@ -33,27 +32,26 @@ package final class AuditFile: Sendable {
     }
 
     private struct State {
-        /// Lines that wait for the writer.
         var queue: [UInt8] = []
-        /// When the writer began its batch; `nil` while it is idle.
+        /// When the writer started its current batch; `nil` while it is idle.
         var writingSince: MonotonicTime?
-        /// Why the last batch could not be written.
+        /// The write error of the last batch.
         var error: String?
         var windowEnd = MonotonicTime.zero
-        /// The events in this window that were not successful changes.
+        /// The rate-limited events in this window.
         var counts: [Source: Int] = [:]
         var total = 0
-        /// Who was permitted an administrative operation, and until when that counts.
+        /// The principals that were authorized for an administrative operation, and when each entry expires.
         var administrators: [Principal: MonotonicTime] = [:]
-        /// Events without a line since the last `dropped` line.
+        /// The events dropped since the last `dropped` line.
         var dropped: [Event: Int] = [:]
     }
 
-    /// Anybody can cause failures, so they are limited in each window: for one principal at one host, and for all.
+    /// Any client can cause failures, so they are limited per window: per principal and host, and in total.
     static let maxFailuresOfSource = 1_000
     private static let maxFailures = 10_000
     private static let window = Duration.seconds(60)
-    /// Longer than an administrative request stays open.
+    /// Longer than any administrative request stays open.
     private static let administratorPeriod = Duration.seconds(600)
     private static let maxQueuedBytes = 8 << 20
     private static let keptFiles = 9
@@ -63,7 +61,7 @@ package final class AuditFile: Sendable {
     private let maxBytes: Int
     private let node: NodeID
     private let writer = WorkerPool(name: "audit-log", threads: 1)
-    // A lock, because events happen on all event loops.
+    // A lock, because events occur on all event loops.
     private let state = Mutex(State())
 
     /// Returns `nil` if no audit log is configured.
@@ -76,18 +74,18 @@ package final class AuditFile: Sendable {
 
     deinit { writer.stop() }
 
-    /// Creates the file, so that a wrong setting stops the node's start.
+    /// Creates the file, so that an invalid setting fails the node's startup.
     func create() throws(Failure) {
         var nothing: ArraySlice<UInt8> = []
         if let error = append(&nothing) { throw Failure(.invalidConfig, problem(error)) }
     }
 
-    /// Why lines do not reach the file, with the next step; `nil` if they do.
+    /// The health finding if the file cannot be written.
     package var problem: String? {
         let now = SystemClock.now
         let error = state.withLock { state in
             let isStuck = state.writingSince.map { now - $0 > Self.maxWriteTime } ?? false
-            return isStuck ? "a write does not return" : state.error
+            return isStuck ? "a write is hanging" : state.error
         }
         return error.map { problem($0) }
     }
@@ -99,15 +97,15 @@ package final class AuditFile: Sendable {
 
     // MARK: Events
 
-    /// Records that the caller was permitted to create, delete or alter something.
+    /// Records that the caller was authorized to create, delete or alter a resource.
     func noteAdministrator(_ caller: Caller) {
         let end = SystemClock.now + Self.administratorPeriod
         state.withLock { $0.administrators[caller.principal] = end }
     }
 
-    /// Whether an event may stand for a change, so that its line is neither limited in rate nor shortened.
+    /// Returns whether an event may represent a change, which exempts it from the rate limit and the short field limit.
     ///
-    /// Anybody can cause `unknown` by disconnecting, so it counts only for callers that were permitted a change.
+    /// X10: any client can cause `unknown` by disconnecting, so it counts only for callers authorized for a change.
     func mayBeChange(_ outcome: Outcome, of caller: Caller) -> Bool {
         switch outcome {
         case .success, .partial: true
@@ -117,7 +115,7 @@ package final class AuditFile: Sendable {
         }
     }
 
-    /// Queues a line; `fields` is not called for an event that is only counted.
+    /// Queues a line; `fields` is not evaluated if the event is dropped.
     func write(_ event: Event, _ outcome: Outcome, of caller: Caller, fields: () -> Fields) {
         let isChanged = mayBeChange(outcome, of: caller)
         let (source, now) = (
@@ -127,7 +125,7 @@ package final class AuditFile: Sendable {
             if now >= state.windowEnd {
                 (state.windowEnd, state.counts, state.total) = (now + Self.window, [:], 0)
             }
-            // Half of the queue is reserved for changes that were made.
+            // X10: every event is written or counted. Half of the queue is reserved for applied changes.
             let isAdmitted =
                 isChanged
                 ? state.queue.count < Self.maxQueuedBytes
@@ -155,7 +153,7 @@ package final class AuditFile: Sendable {
             state.queue += line.utf8
             return state.error != nil
         }
-        // After an error only `poll` tries again.
+        // After an error, only `poll` retries.
         if !isFailing { startWriter() }
     }
 
@@ -166,7 +164,7 @@ package final class AuditFile: Sendable {
             + members.joined(separator: ",") + "}\n"
     }
 
-    /// A JSON string without any character that a reader could take for the end of a line, or a terminal for a command.
+    /// Returns a JSON string that has no raw line separators or terminal control characters.
     private static func quoted(_ text: String, maxBytes: Int) -> String {
         let json = jsonString(
             text.utf8.count <= maxBytes
@@ -181,14 +179,14 @@ package final class AuditFile: Sendable {
         }.joined()
     }
 
-    // MARK: The writer
+    // MARK: Writer
 
-    /// Writes the counts of dropped events, and tries again after an error; called every second.
+    /// Writes the counts of dropped events, and retries after an error; called every second.
     package func poll() {
         let now = SystemClock.now
         state.withLock { state in
             state.administrators = state.administrators.filter { $0.value > now }
-            // While the file can't be written the counts add up, and take no space.
+            // While writes fail, the counts accumulate here instead of filling the queue.
             guard !state.dropped.isEmpty, state.error == nil,
                 state.queue.count < Self.maxQueuedBytes
             else { return }
@@ -199,7 +197,7 @@ package final class AuditFile: Sendable {
         startWriter()
     }
 
-    /// Waits until all events are written, a write has failed, or the time is up.
+    /// Waits until all events are written, a write fails, or the timeout expires.
     package func flush(within timeout: Duration) async {
         let end = SystemClock.now + timeout
         repeat {
@@ -228,7 +226,7 @@ package final class AuditFile: Sendable {
         }
     }
 
-    /// Appends the bytes, and leaves in them what could not be written; returns the reason for that.
+    /// Appends the bytes to the file; on failure, leaves the unwritten rest in `bytes` and returns the error.
     private func append(_ bytes: inout ArraySlice<UInt8>) -> String? {
         var reason: String { String(cString: strerror(errno)) }
         var status = stat()
@@ -238,7 +236,7 @@ package final class AuditFile: Sendable {
             for number in (1..<Self.keptFiles).reversed() {
                 rename("\(path).\(number)", "\(path).\(number + 1)")
             }
-            guard rename(path, path + ".1") == 0 else { return "it can't be rotated: " + reason }
+            guard rename(path, path + ".1") == 0 else { return "rotation failed: " + reason }
         }
         let file = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
         guard file >= 0 else { return reason }

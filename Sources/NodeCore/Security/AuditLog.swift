@@ -3,14 +3,14 @@ package import Essentials
 import Logging
 import Synchronization
 
-/// The part of a node's log that tells who was refused, and who has asked for changes of users, rules and quotas.
+/// Logs authentication failures, denials, and requests to change users, ACLs and quotas.
 ///
-/// Clients try again and again, and hostile ones try anything: in each interval a refusal is logged once, and only
-/// so many different ones of each host. With `audit.log.file`, every refusal is also written there.
+/// Clients retry, so each interval logs a reason once per host, and a limited number of distinct reasons. With
+/// `audit.log.file`, every failure and denial is also written to that file.
 package final class AuditLog: Sendable {
-    /// A refusal that was logged.
+    /// A logged denial or authentication failure.
     package struct Refusal: Sendable {
-        /// In milliseconds since 1970.
+        /// Milliseconds since the Unix epoch.
         package var timestamp: Int64
         package var caller: Caller
         package var event: String
@@ -28,13 +28,13 @@ package final class AuditLog: Sendable {
     private static let maxHosts = 200
     private static let maxLinesOfHost = 100
     private static let maxKept = 100
-    /// A reason may repeat names of any length that the caller has made up.
+    /// A reason may contain caller-supplied names of any length.
     private static let maxKeptBytes = 2_000
 
     /// `nil` unless `audit.log.file` is set.
     package let file: AuditFile?
     private let logger: Logger
-    // A lock, because callers are refused on all event loops.
+    // A lock, because requests are denied on all event loops.
     private let current = Mutex(Interval())
     private let kept = Mutex<[Refusal]>([])
 
@@ -55,23 +55,23 @@ package final class AuditLog: Sendable {
     }
 
     /// - Parameters:
-    ///   - proof: `password`, `token`, `certificate`, `node`, `tls` or `none`.
-    ///   - user: the name that the client has claimed.
+    ///   - method: `password`, `token`, `certificate`, `node`, `tls` or `none`.
+    ///   - user: the user name that the client claimed.
     package func authenticationFailed(
         _ caller: Caller, by proof: String, as user: String? = nil, _ reason: String,
-        event: String = "not signed in"
+        event: String = "authentication failed"
     ) {
         file?.write(.authentication, .failure, of: caller) {
-            ["proof": proof, "user": user?.shortened, "reason": reason]
+            ["method": proof, "user": user?.shortened, "reason": reason]
         }
         log(caller, event, reason)
     }
 
-    /// Reports a request without credentials to the file alone: browsers begin that way.
+    /// Records a request without credentials in the file only, because every browser starts with one.
     package func credentialsMissing(_ caller: Caller, for operation: String) {
         file?.write(.authentication, .failure, of: caller) {
             [
-                "proof": "none", "operation": operation,
+                "method": "none", "operation": operation,
                 "reason": "the listener requires credentials",
             ]
         }
@@ -90,7 +90,9 @@ package final class AuditLog: Sendable {
             return (current.told[host, default: []].insert(reason).inserted, leftOut)
         }
         if leftOut > 0 {
-            logger.warning("too many refusals to log them all", metadata: ["leftOut": "\(leftOut)"])
+            logger.warning(
+                "too many denials and authentication failures; some were not logged",
+                metadata: ["suppressed": "\(leftOut)"])
         }
         guard isNew else { return }
         logger.warning("\(event)", metadata: Self.fields(caller, "reason", reason))
@@ -100,12 +102,12 @@ package final class AuditLog: Sendable {
         kept.withLock { $0 = [refusal] + $0.prefix(Self.maxKept - 1) }
     }
 
-    /// The last refusals that were logged, the newest first.
+    /// The most recently logged denials, newest first.
     var recentRefusals: [Refusal] { kept.withLock { $0 } }
 
     func asked(_ caller: Caller, for change: String) {
         logger.notice(
-            "a change of access is asked for", metadata: Self.fields(caller, "change", change))
+            "access control change requested", metadata: Self.fields(caller, "change", change))
     }
 
     private static func fields(_ caller: Caller, _ name: String, _ text: String) -> Logger.Metadata
@@ -118,6 +120,6 @@ package final class AuditLog: Sendable {
 }
 
 extension AccessResource {
-    /// As the audit log names it: `topic:orders`, or `cluster`.
+    /// The resource's name in the audit log: `topic:orders` or `cluster`.
     package var auditName: String { kind == .cluster ? kind.name : "\(kind.name):\(name.shortened)" }
 }

@@ -1,6 +1,6 @@
 package import Essentials
 
-/// What the memory budget needs to know of callers and methods.
+/// Classifies callers and methods for the memory budget (X1, X2).
 extension Authenticator {
     package func isUnauthenticated(_ caller: Caller) -> Bool {
         caller.proof == .unproved && mustSignIn(caller)

@@ -5,39 +5,39 @@ package import Identity
 import RPC
 import Synchronization
 
-/// Finds out who a caller is, by a certificate, a password, a token or the cluster's secret; usable on any thread.
+/// Authenticates callers by certificate, password, token or cluster secret; thread-safe.
 package final class Authenticator: Sendable {
-    /// What has become of a password that is not the one that has fitted last.
+    /// The state of a password that differs from the user's last verified one.
     private enum Guess: Equatable {
-        /// It is counted as a guess, and this connection waits for its check.
+        /// The guess is charged to the budget, and this connection is waiting for its verification.
         case counted(ObjectIdentifier)
         case wrong
     }
 
     private struct State {
         var budget = SignInBudget()
-        /// By user: what recognizes the password that has fitted last, so that it is stretched only once.
+        /// The fingerprint of each user's last verified password, so that PBKDF2 runs only once for it.
         var fingerprints: [Principal: [UInt8]] = [:]
-        /// By fingerprint, so that a client that repeats one wrong password uses up no budget.
+        /// Keyed by fingerprint, so that repeating one wrong password consumes no budget.
         var guesses: [[UInt8]: Guess] = [:]
         var verifiedTokens = VerifiedTokens()
     }
 
     private static let maxGuesses = 10_000
 
-    /// `nil` if no tokens are taken.
+    /// `nil` if token authentication is disabled.
     package let tokens: (rules: TokenRules, keys: SigningKeySource)?
-    /// Whether nodes are told from clients, by the cluster secret or their certificates.
+    /// Whether nodes are distinguished from clients, by the cluster secret or by their certificates.
     package let knowsNodes: Bool
     private let authorizer: Authorizer
     private let protocols: [String: SecurityProtocol]
     private let mapping: PrincipalMapping
     private let nodePrincipals: Set<Principal>
     private let secretHashes: [[UInt8]]
-    /// Stands in for `AccessImage.saltKey` until the metadata have one.
+    /// The fallback until the metadata has an `AccessImage.saltKey`.
     private let saltKey: [UInt8]
     private let requiresNodeProof: Bool
-    // A lock, because clients sign in on all event loops.
+    // A lock, because clients authenticate on all event loops.
     private let state = Mutex(State())
 
     package var audit: AuditLog { authorizer.audit }
@@ -62,34 +62,34 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// How the listener that the caller has come to is protected.
     package func securityProtocol(of caller: Caller) -> SecurityProtocol {
         protocols[caller.listener] ?? .plaintext
     }
 
-    /// Whether the caller is served nothing before it gives a password or a token.
+    /// Returns whether the caller must present a password or token before it is served.
     package func mustSignIn(_ caller: Caller) -> Bool {
         (caller.proof == .unproved || caller.proof == .certificate)
             && securityProtocol(of: caller).requiresSignIn
     }
 
-    // MARK: Proofs
+    // MARK: Authentication methods
 
-    /// - Parameter subject: of a certificate that TLS has verified.
+    /// Maps the subject of a certificate that TLS has verified to a principal.
     package func identify(_ caller: Caller, subject: String) -> Caller {
         guard let user = mapping.user(of: subject) else {
             audit.authenticationFailed(
                 caller, by: "certificate",
-                "ssl.principal.mapping.rules make no user of the subject '\(subject.shortened)'",
-                event: "stays anonymous")
+                "ssl.principal.mapping.rules does not map the subject '\(subject.shortened)' to a user, so the "
+                    + "client is anonymous",
+                event: "principal mapping failed")
             return caller
         }
         return caller.known(as: user, by: nodePrincipals.contains(user) ? .node : .certificate)
     }
 
-    /// Checks a password.
+    /// Authenticates a user by password.
     ///
-    /// - Throws: like all proofs by password or token, a failure with `retryDelayMilliseconds` while the attempt is queued.
+    /// - Throws: a failure with `retryDelayMilliseconds` while the attempt is queued, as for SCRAM and tokens.
     package func identify(_ caller: Caller, user: String, password: String) throws(Failure) -> Caller {
         guard user.isCheapToCompare else {
             throw audited(Self.wrongPassword(user), of: caller, by: "password", as: user)
@@ -118,7 +118,7 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// Counts a password as a guess, unless it has fitted last, in which case it needs no check.
+    /// Returns `false` for the user's last verified password; otherwise charges the password as a guess.
     private func needsCheck(
         _ fingerprint: [UInt8], of user: String, from caller: Caller
     ) throws(Failure) -> Bool {
@@ -126,7 +126,7 @@ package final class Authenticator: Sendable {
         return try state.withLock { state throws(Failure) in
             if state.guesses[fingerprint] == .wrong { throw Self.wrongPassword(user) }
             let isCounted = state.guesses[fingerprint] == .counted(caller.connection)
-            // X10: the right password waits for its turn too, or the wait would tell which guesses are wrong.
+            // X10: guesses are rate-limited. The correct password queues too, or the delay would reveal wrong ones.
             if !isCounted { try state.budget.admitGuess(at: payer, by: caller, now: now) }
             if state.fingerprints[Principal(name: user)]?.equalsSecret(fingerprint) == true {
                 return false
@@ -148,7 +148,7 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// Ends SCRAM; the text is the server's last message.
+    /// Completes a SCRAM exchange, and returns the caller with the server-final-message.
     package func identify(
         _ caller: Caller, challenge: ScramChallenge, last: String
     ) throws(Failure) -> (Caller, String) {
@@ -172,7 +172,9 @@ package final class Authenticator: Sendable {
     package func identify(_ caller: Caller, token: String) throws(Failure) -> Caller {
         guard let tokens else {
             throw audited(
-                Failure(.unsupportedSaslMechanism, "this node takes no tokens; use a password"),
+                Failure(
+                    .unsupportedSaslMechanism,
+                    "token authentication is not enabled on this node; use a password"),
                 of: caller, by: "token")
         }
         let keys = try tokens.keys.current()
@@ -187,27 +189,27 @@ package final class Authenticator: Sendable {
             }
             state.withLock { $0.verifiedTokens.add(token, user: user, end: end, keys: keys) }
             if finding == .signedOtherwise {
-                // A client can make any number of these from one token, so they cost it what failures do.
+                // A client can derive any number of such signatures from one token, so they are charged as failures.
                 let (host, done) = (caller.host, SystemClock.now)
                 state.withLock { $0.budget.failed(after: done - start, host: host, now: done) }
             }
             return caller.known(as: user, by: .token(end: end))
         } catch {
-            // The issuer may have a new key.
+            // The issuer may have rotated its keys.
             tokens.keys.refreshSoon()
             throw audited(error, of: caller, by: "token")
         }
     }
 
     private func identify(_ caller: Caller, secret: String) throws(Failure) -> Caller {
-        // While a secret is introduced, some nodes send it to others that have none yet.
+        // During the rollout of a secret, some nodes send it to nodes that have none yet.
         if secretHashes.isEmpty { return caller }
         let hash = Digest.sha256.hash(Array(secret.utf8))
         guard secretHashes.contains(where: { $0.equalsSecret(hash) }) else {
             throw audited(
                 Failure(
                     .saslAuthenticationFailed,
-                    "this secret is not in the node's cluster.secret.file"),
+                    "the cluster secret matches none in this node's cluster.secret.file"),
                 of: caller, by: "node")
         }
         return caller.known(as: .node, by: .node)
@@ -218,14 +220,14 @@ package final class Authenticator: Sendable {
         return image
     }
 
-    // MARK: Failures, and what they may cost
+    // MARK: Failures
 
     private static func wrongPassword(_ user: String) -> Failure {
         Failure(
-            .saslAuthenticationFailed, "there is no user '\(user.shortened)' with that password")
+            .saslAuthenticationFailed, "invalid user name or password for '\(user.shortened)'")
     }
 
-    /// Reports a failure to the audit log, unless the attempt is only queued or this node is not ready for it.
+    /// Reports a failure to the audit log, unless the attempt is only queued or this node is not ready.
     package func audited(
         _ failure: Failure, of caller: Caller, by proof: String, as user: String? = nil
     ) -> Failure {
@@ -246,7 +248,7 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// Runs a costly check, unless such checks have lately taken too much time from the event loops.
+    /// Runs an expensive check, unless failed checks have recently used too much event loop time (X10).
     private func withinBudget<Value>(
         of caller: Caller, _ check: () throws(Failure) -> Value
     ) throws(Failure) -> Value {
@@ -270,11 +272,11 @@ extension Authenticator: CallerCheck {
         let (scheme, value) = (words.first?.lowercased(), words.last ?? "")
         if scheme == "node" { return try identify(caller, secret: value) }
         guard securityProtocol(of: caller).usesTLS else {
-            // Where names do not matter, the header may be meant for a proxy in front of this node.
+            // With authorization off, the header may be meant for a proxy in front of this node.
             if authorizer.mode == .off, !mustSignIn(caller) { return caller }
             let failure = Failure(
                 .unsupportedSaslMechanism,
-                "passwords and tokens are taken over TLS only; use such a listener")
+                "passwords and tokens are accepted only over TLS; use a TLS listener")
             throw audited(failure, of: caller, by: "none")
         }
         if scheme == "bearer" { return try identify(caller, token: value) }
@@ -306,12 +308,13 @@ extension Authenticator: CallerCheck {
         guard !caller.isNode else { return }
         switch MethodAccess.of(path) {
         case .anybody: return
+        // X6: a method that `MethodAccess` does not list is restricted to nodes.
         case .nodes:
             guard requiresNodeProof else { return }
             let failure = Failure(
                 .clusterAuthorizationFailed,
-                "\(path) is for the nodes of this cluster, which are known by cluster.secret.file or "
-                    + "cluster.node.principals; \(caller.principal) is none")
+                "\(path) is restricted to cluster nodes, which authenticate with cluster.secret.file or "
+                    + "cluster.node.principals; \(caller.principal) is not a node")
             authorizer.audit.refused(
                 caller, "denied", failure.message, operation: path, resource: .cluster)
             throw failure
@@ -320,7 +323,7 @@ extension Authenticator: CallerCheck {
                 audit.credentialsMissing(caller, for: path)
                 throw Failure(
                     .saslAuthenticationFailed,
-                    "this listener serves only known users: give a password (HTTP Basic; --login) or a "
+                    "this listener requires authentication: provide a password (HTTP Basic; --login) or a "
                         + "bearer token")
             }
             if authorizer.mode == .enforce,

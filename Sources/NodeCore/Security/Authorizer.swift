@@ -7,9 +7,10 @@ package import Logging
 package import Metadata
 import Synchronization
 
-/// Decides, for every service of a node, whether a caller may do something; usable on any thread.
+/// Authorizes requests for all services of a node; thread-safe.
 ///
-/// The node that a client has called decides. What it passes on to others it asks for as a node, which may do everything.
+/// X6: the node that the client called authorizes the request. It forwards requests as a node, which has all
+/// permissions.
 package final class Authorizer: Sendable {
     package let mode: NodeConfiguration.Authorization
     let policy: AccessPolicy
@@ -18,7 +19,7 @@ package final class Authorizer: Sendable {
     private let published = Mutex<AccessImage?>(nil)
     private let changeCount = Atomic(0)
 
-    /// With the default configuration everybody may do everything.
+    /// The default configuration allows everything.
     package init(_ configuration: NodeConfiguration = .defaults, logger: Logger = Logger(label: "access")) {
         mode = configuration.authorization
         policy = AccessPolicy(
@@ -27,41 +28,39 @@ package final class Authorizer: Sendable {
         audit = AuditLog(logger: logger.of(.audit), file: AuditFile(configuration))
     }
 
-    /// Users, rules and quotas; `nil` until this node has caught up with the metadata after its start.
+    /// The users, ACLs and quotas; `nil` until this node has caught up with the metadata after startup.
     ///
-    /// Older ones would let in who was removed, and refuse newer users with errors that clients take for final.
+    /// A stale image would admit deleted users, and reject new ones with errors that clients do not retry.
     var image: AccessImage? { published.withLock { $0 } }
 
-    /// Increases whenever an earlier decision may have become wrong; constant unless ACLs are enforced.
+    /// Increases whenever an earlier decision may have become invalid; constant unless ACLs are enforced.
     ///
-    /// It increases after the image has changed, so it must be read before a decision is made.
+    /// It increases after the image changes, so read it before making a decision.
     package var version: Int { changeCount.load(ordering: .acquiring) }
 
-    /// Publishes the newest image; on the control loop.
+    /// Publishes the latest image; called on the control loop.
     package func follow(_ image: AccessImage) {
         guard image != self.image else { return }
         published.withLock { $0 = image }
         if mode == .enforce { changeCount.add(1, ordering: .releasing) }
     }
 
-    /// Whether requests can be decided yet.
     package var isReady: Bool { mode != .enforce || image != nil }
 
     package static let notReady = Failure(
         status: .unavailable, code: .brokerNotAvailable,
-        "this node has just started, and does not know its users and rules yet; try again in a moment",
+        "this node is starting and has not loaded its users and ACLs yet; retry shortly",
         isUnprocessed: true)
 
     /// Checks a permission, and records it in the caller's `Grants`.
     ///
-    /// - Parameter isNamed: the caller has sent the resource's name. Otherwise the error contains the name only if
-    ///   the caller may describe the resource (X8).
-    /// - Throws: the resource's `…_AUTHORIZATION_FAILED`, which the audit log is told of.
+    /// - Parameter isNamed: whether the caller sent the resource's name.
+    /// - Throws: the resource's `…_AUTHORIZATION_FAILED`, which is also reported to the audit log.
     package func require(
         _ operation: AccessOperation, _ resource: AccessResource, isNamed: Bool = true,
         of caller: Caller
     ) throws(Failure) {
-        // Revocation of credentials and the audit log work without ACLs, too.
+        // Credential revocation and the audit log also work without ACLs.
         guard mode != .off || caller.grants != nil || audit.file != nil else { return }
         try require(.operation(operation, resource), isNamed: isNamed, of: caller)
     }
@@ -99,15 +98,15 @@ package final class Authorizer: Sendable {
         return topic
     }
 
-    /// For lists, which leave out what the caller may not see: nothing is logged.
+    /// Checks a permission without logging a denial, for filtering lists.
     package func allows(_ operation: AccessOperation, _ resource: AccessResource, to caller: Caller) -> Bool
     {
         mode != .enforce || rulesAllow(operation, resource, to: caller)
     }
 
-    /// A topic may be made by a rule about it, or by one about the cluster.
+    /// Requires Create on the topic or on the cluster.
     ///
-    /// An internal topic keeps for good the shape in which it is made, so only an operator may make one.
+    /// An internal topic also requires Alter on the cluster, because its layout is permanent.
     func requireCreation(ofTopic name: String, of caller: Caller) throws(Failure) {
         if InternalTopics.contains(name) { try require(.alter, .cluster, of: caller) }
         try require(
@@ -115,15 +114,15 @@ package final class Authorizer: Sendable {
         )
     }
 
-    /// A producer id is for whoever may write some topic (KIP-679).
+    /// Allows a producer ID to any caller that may write to some topic (KIP-679).
     package func requireProducerID(of caller: Caller) throws(Failure) {
         if let image, image.rules.letsWrite(image.principals(of: caller.principal.name)) { return }
         if !policy.allowsUnprotected { try require(.idempotentWrite, .cluster, of: caller) }
     }
 
-    /// A member learns the names of the topics that it is given, also of those that are made later.
+    /// Requires Describe on all names with the pattern's prefix, and that no narrower ACL denies a matching topic.
     ///
-    /// So a pattern needs a rule about all names that begin as it does, and no narrower rule may hide one of them.
+    /// A member learns the names of its assigned topics, including those that are created later.
     private func check(pattern: String, of caller: Caller) throws(Failure) {
         let expression = try TopicPattern(pattern)
         let prefix = expression.commonPrefix
@@ -135,7 +134,7 @@ package final class Authorizer: Sendable {
             of: .describe, onTopicsUnder: prefix, user: caller.principal.name, host: caller.host,
             in: image, where: { !InternalTopics.contains($0) && expression.matches($0) })
         guard let hiding else { return }
-        // The caller is not told the name, which is what the rule hides.
+        // X8: the error omits the topic's name, which the ACL hides.
         let denied =
             "\(caller.principal) may not describe all topics that '\(pattern.shortened)' can match"
         try refuse(caller, .describe, scope.resource, denied, hiding, redacted: denied)
@@ -151,8 +150,9 @@ package final class Authorizer: Sendable {
         if verdict.allows { return }
         let denied =
             "\(caller.principal) may not \(operation.name) \(scope.resource)"
-            + (scope.isPrefix ? " and all that begin so" : "")
+            + (scope.isPrefix ? " and all names with that prefix" : "")
         let kind = scope.resource.kind
+        // X8: the error names a resource only if the caller sent the name or may describe the resource.
         let isHidden =
             !isNamed && kind != .cluster && !rulesAllow(.describe, scope.resource, to: caller)
         try refuse(
@@ -162,14 +162,14 @@ package final class Authorizer: Sendable {
                 : nil)
     }
 
-    /// Tells the audit log of a denial, and throws it if rules are enforced.
+    /// Reports a denial to the audit log, and throws it if ACLs are enforced.
     ///
-    /// - Parameter redacted: what the caller is told in place of `denied` and the verdict, if those have a hidden name.
+    /// - Parameter redacted: the message for the caller if `denied` or the decision contains a hidden name.
     private func refuse(
         _ caller: Caller, _ operation: AccessOperation, _ resource: AccessResource,
         _ denied: String, _ verdict: AccessPolicy.Verdict, redacted: String? = nil
     ) throws(Failure) {
-        // The audit log keeps the caller for longer than the request lasts.
+        // The audit log retains the caller beyond the end of the request.
         let caller = caller.withoutGrants
         audit.refused(
             caller, mode == .enforce ? "denied" : "would be denied", "\(denied): \(verdict.reason)",
@@ -179,7 +179,7 @@ package final class Authorizer: Sendable {
             resource.kind.denial,
             redacted == nil && rulesAllow(.describe, .cluster, to: caller)
                 ? "\(denied): \(verdict.reason)"
-                : "\(redacted ?? denied); ask an operator, who finds the missing rule in the audit log"
+                : "\(redacted ?? denied); ask an operator to look up the missing ACL in the audit log"
         )
     }
 
@@ -189,7 +189,7 @@ package final class Authorizer: Sendable {
         verdict(operation, AccessRule.Scope(resource), caller)?.allows ?? false
     }
 
-    /// `nil` while the rules are not known.
+    /// Returns `nil` until the ACLs are loaded.
     private func verdict(
         _ operation: AccessOperation, _ scope: AccessRule.Scope, _ caller: Caller
     ) -> AccessPolicy.Verdict? {
@@ -199,7 +199,7 @@ package final class Authorizer: Sendable {
     }
 }
 
-/// A topic as a request refers to it: by its id, unless that is zero.
+/// A request's reference to a topic: by ID, or by name if the ID is zero.
 package struct TopicReference: Hashable, Sendable {
     package var name = ""
     package var id = TopicID.zero

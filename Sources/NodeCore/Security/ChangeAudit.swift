@@ -8,9 +8,9 @@ package struct ChangeAudit {
     package let caller: Caller
     /// The method or API, such as `Admin/DeleteTopic` or `kafka/DeleteTopics`.
     package let operation: String
-    /// Another node has forwarded the request, and its audit log names the client.
+    /// Whether another node forwarded the request; that node's audit log names the client.
     package var isForwarded = false
-    /// Why the whole request has failed.
+    /// The failure of the whole request.
     package var failure: Failure?
 
     package init(file: AuditFile, caller: Caller, operation: String, isForwarded: Bool = false, failure: Failure? = nil) {
@@ -21,8 +21,7 @@ package struct ChangeAudit {
         self.failure = failure
     }
 
-    /// The failure of a request whose client is gone before it has ended.
-    package static let abandoned = Failure(.networkException, "the client has left before the response")
+    package static let abandoned = Failure(.networkException, "the client disconnected before the response")
 
     /// - Parameters:
     ///   - resource: such as `topic:orders`; empty if the request was not decoded.
@@ -35,7 +34,7 @@ package struct ChangeAudit {
         let codes = errors.compactMap { $0 } + [failure?.code].compactMap { $0 }
         file.write(.change, outcome(codes, ofParts: errors.count), of: caller) {
             let (resource, details) = (resource(), details())
-            // Messages of errors are left out: they may repeat a part of the request, and so a secret.
+            // Error messages are omitted, because they may quote a secret from the request.
             let names = Set(codes.map(\.name)).sorted().joined(separator: ",")
             return [
                 "operation": operation, "resource": resource.isEmpty ? nil : resource,
@@ -46,7 +45,7 @@ package struct ChangeAudit {
         }
     }
 
-    /// Whether the request may have changed something, as far as `failure` tells.
+    /// Whether the request may have changed something, judging by `failure`.
     package var mayBeChange: Bool {
         file.mayBeChange(outcome([failure?.code].compactMap { $0 }, ofParts: 0), of: caller)
     }
@@ -69,7 +68,7 @@ package struct ChangeAudit {
     package static func group(_ name: String) -> String { AccessResource.group(name).auditName }
     package static func user(_ name: String) -> String { "user:" + name.shortened }
 
-    /// A config and its value, which is hidden unless the config is one of ours; none of those is a secret.
+    /// Formats a config entry; the value of an unknown config is hidden, because it may be a secret.
     package static func config(_ name: String, _ value: String?) -> String {
         let isKnown = ConfigDefinition.named(name) != nil || name.hasPrefix("share.")
         return name.shortened + (value.map { isKnown ? "=" + $0 : "=(hidden)" } ?? "")

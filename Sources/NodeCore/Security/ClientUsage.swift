@@ -2,23 +2,22 @@ package import Access
 package import Essentials
 import Synchronization
 
-/// What clients do at this broker through any door, and how long they have to wait for their quotas.
+/// Tracks client usage of this broker across all protocols, and computes quota throttle times.
 package final class ClientUsage: Sendable {
     private let authorizer: Authorizer
     // A lock, because a client's connections live on any event loop.
     private let ledger = Mutex(UsageLedger())
 
-    /// - Parameter authorizer: has the quotas.
     init(_ authorizer: Authorizer) { self.authorizer = authorizer }
 
-    /// How long the caller's next request of that kind has to wait; `nil` if it need not.
+    /// Returns the throttle for the caller's next request of this kind, if any.
     package func throttle(_ kind: QuotaKind, of caller: Caller) -> Throttle? {
         withLedger { ledger, image, now in
             ledger.throttle(kind, of: caller.name, in: image, now: now)
         }
     }
 
-    /// Counts a request, and its size if it brings records.
+    /// Charges a request and, for a produce request, its size.
     package func count(_ kind: QuotaKind, requestBytes: Int, of caller: Caller) {
         withLedger { ledger, image, now in
             ledger.charge(1, .requests, to: caller.name, in: image, now: now)
@@ -28,7 +27,7 @@ package final class ClientUsage: Sendable {
         }
     }
 
-    /// Counts records that are sent, and tells how long the next ones have to wait.
+    /// Charges fetched bytes, and returns the throttle for the next fetch.
     package func count(fetchedBytes: Int, of caller: Caller) -> Throttle? {
         withLedger { ledger, image, now in
             ledger.charge(fetchedBytes, .fetch, to: caller.name, in: image, now: now)
@@ -36,7 +35,7 @@ package final class ClientUsage: Sendable {
         }
     }
 
-    /// Everybody who was heard lately.
+    /// All recently active clients.
     var clients: [(name: ClientName, totals: UsageLedger.Totals, throttle: Throttle?)] {
         let (ledger, image, now) = withLedger { ($0, $1, $2) }
         return ledger.totals.map { name, totals in

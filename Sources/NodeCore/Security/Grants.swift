@@ -3,10 +3,9 @@ import Configuration
 package import Essentials
 import Synchronization
 
-/// Something that the `Authorizer` can grant.
 package enum Permission: Hashable, Sendable {
     case operation(AccessOperation, AccessResource)
-    /// To describe every topic that the pattern can match.
+    /// Describe on every topic that the pattern can match.
     case subscription(pattern: String)
 
     var isForChange: Bool {
@@ -15,14 +14,14 @@ package enum Permission: Hashable, Sendable {
     }
 }
 
-/// The credential of one request in progress, and the permissions that were granted for it (X7).
+/// The credential of one in-flight request, and the permissions that the `Authorizer` granted for it.
 ///
-/// The `Authorizer` records each permission that a service requires. The request's connection calls `revocation`
-/// before it sends anything, and periodically in between. So no service has to watch for revocations itself.
+/// X7: a revoked request delivers nothing. Its connection calls `revocation` before each send and periodically in
+/// between, so services need not watch for revocations.
 package final class Grants: RevocableGrants {
     private struct State {
         var permissions: Set<Permission> = []
-        /// The oldest `Authorizer.version` by which one of the permissions was checked.
+        /// The oldest `Authorizer.version` at which one of the permissions was checked.
         var version = Int.max
         /// The request may already have changed something.
         var isChange = false
@@ -34,7 +33,7 @@ package final class Grants: RevocableGrants {
     private let caller: Caller
     private let authorizer: Authorizer
     private let authenticator: Authenticator
-    // A lock, because services authorize on other threads than the connection's.
+    // A lock, because services authorize on threads other than the connection's.
     private let state = Mutex(State())
 
     /// Returns `nil` if nothing can be revoked from this caller.
@@ -53,10 +52,10 @@ package final class Grants: RevocableGrants {
         }
     }
 
-    /// Records that the request may take effect from now on, so that its client must get the result.
+    /// Records that the request may take effect from now on, so its client must receive the result.
     func markAsChange() { state.withLock { $0.isChange = true } }
 
-    /// Forgets the permissions, because the request no longer depends on them.
+    /// Clears the permissions once the request no longer depends on them.
     package func removeAll() { state.withLock { $0.permissions = [] } }
 
     /// Gives a request that changes users or ACLs a few seconds to respond, since it may revoke its own access.
@@ -73,18 +72,18 @@ package final class Grants: RevocableGrants {
         if isResponding, isChange { return nil }
         if let exemptUntil, SystemClock.now < exemptUntil { return nil }
         guard authenticator.isCurrent(caller) else {
-            // The code of a lost connection, so that a client with a newer credential retries.
+            // NETWORK_EXCEPTION makes a client with a newer credential retry.
             return Failure(
                 .networkException,
-                "the password of this request was changed or deleted, or its token has expired; send it again "
-                    + "with a valid one")
+                "the request's password was changed or deleted, or its token has expired; retry with "
+                    + "valid credentials")
         }
         guard isStale, let denial = checkPermissions(at: version) else { return nil }
-        // Clients take a denial to mean that nothing was changed.
+        // Clients assume that a denied request changed nothing.
         return isChange
             ? Failure(
                 .networkException,
-                "a permission was revoked while the request waited, and it may have taken effect: "
+                "a permission was revoked while the request was in progress; it may have taken effect: "
                     + denial.message) : denial
     }
 
@@ -106,7 +105,7 @@ package final class Grants: RevocableGrants {
 }
 
 extension Caller {
-    /// The same caller, for checks that the request is not to depend on.
+    /// The same caller, for checks that must not be recorded in its `Grants`.
     package var withoutGrants: Caller {
         var caller = self
         caller.grants = nil

@@ -4,17 +4,17 @@ package import Logging
 package import Port
 package import RPC
 
-/// All that protects a node: who callers are, what they may do and how much of it, and how this node proves itself.
+/// A node's authentication, authorization, quotas and own credentials.
 package struct NodeSecurity: Sendable {
     package let authorizer: Authorizer
     package let authenticator: Authenticator
     package let usage: ClientUsage
-    /// For calls to other nodes.
+    /// The credentials for requests to other nodes.
     package let credentials: CallCredentials
     /// `nil` if no listener has TLS.
     package let serverTLS: TLSContext?
 
-    /// - Throws: when a file that the configuration names can't be used.
+    /// - Throws: if a configured file is unusable.
     package init(_ configuration: NodeConfiguration, logger: Logger) throws {
         authorizer = Authorizer(configuration, logger: logger)
         authenticator = try Authenticator(configuration, authorizer: authorizer)
@@ -36,9 +36,9 @@ package struct NodeSecurity: Sendable {
 }
 
 extension CallCredentials {
-    /// How a node calls others: with TLS if its own listener for nodes has it, and with the cluster's secret.
+    /// Creates a node's credentials: the cluster secret, and TLS if its inter-node listener uses TLS.
     ///
-    /// - Parameter logger: is warned of failed TLS handshakes.
+    /// - Parameter logger: receives warnings about failed TLS handshakes.
     package init(ofNode configuration: NodeConfiguration, logger: Logger? = nil) throws {
         self.init()
         if configuration.securityProtocols[configuration.nodeListenerName]?.usesTLS == true {

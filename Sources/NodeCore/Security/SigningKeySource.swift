@@ -8,9 +8,7 @@ import NIOPosix
 import Port
 import Synchronization
 
-/// Keeps the keys of the issuer of tokens up to date, from a file or from the issuer's address.
-///
-/// The last good keys stay in use while no others can be had.
+/// Loads the token issuer's signing keys (JWKS) from a file or URL, and keeps the last valid ones if a reload fails.
 package final class SigningKeySource: Sendable {
     private enum Place {
         case file(String)
@@ -30,7 +28,7 @@ package final class SigningKeySource: Sendable {
     // A lock, because tokens are checked on all event loops.
     private let state = Mutex(State())
 
-    /// - Parameter authorities: who has signed the issuer's certificate; `nil` for those that the system trusts.
+    /// - Parameter caFile: the CA certificates for the issuer's endpoint; `nil` for the system's trust store.
     init(_ address: String, authorities: String?) throws {
         let url = URL(string: address)
         if address.hasPrefix("/") || url?.scheme == "file" {
@@ -40,15 +38,15 @@ package final class SigningKeySource: Sendable {
             state.withLock { $0.keys = keys }
             return
         }
-        // Keys from another machine need TLS: an attacker who replaced them could sign in as any user.
+        // Remote keys require TLS: an attacker who replaced them could authenticate as any user.
         guard let url, let host = url.host(),
             url.scheme == "https"
                 || url.scheme == "http" && ["localhost", "127.0.0.1", "::1"].contains(host)
         else {
             throw Failure(
                 .invalidConfig,
-                "sasl.oauthbearer.jwks.endpoint.url has to be a whole path, an https address, or an http "
-                    + "address on this machine")
+                "sasl.oauthbearer.jwks.endpoint.url must be an absolute path, an https URL, or an http "
+                    + "URL on localhost")
         }
         let tls =
             url.scheme == "https"
@@ -63,7 +61,7 @@ package final class SigningKeySource: Sendable {
         guard let keys = state.withLock({ $0.keys }) else {
             throw Failure(
                 status: .unavailable, code: .brokerNotAvailable,
-                "this node has not got the keys of the tokens' issuer yet; its log says why",
+                "this node has not loaded the token issuer's signing keys yet; see its log for the reason",
                 isUnprocessed: true)
         }
         return keys
@@ -71,7 +69,7 @@ package final class SigningKeySource: Sendable {
 
     func refreshSoon() { state.withLock { $0.isUrgent = true } }
 
-    /// Gets the keys again if it is time for that.
+    /// Reloads the keys; a URL is fetched only when a refresh is due.
     package func refresh() async throws {
         let json: [UInt8]
         switch place {
@@ -95,7 +93,7 @@ package final class SigningKeySource: Sendable {
     }
 }
 
-/// One GET request of HTTP/1.1 for a small document.
+/// An HTTP/1.1 GET request for a small document.
 private final class Download: ChannelInboundHandler {
     typealias InboundIn = NIOHTTPClientResponseFull
 
@@ -113,7 +111,9 @@ private final class Download: ChannelInboundHandler {
         let body = channel.eventLoop.makePromise(of: [UInt8].self)
         channel.eventLoop.scheduleTask(in: patience) {
             body.fail(
-                Failure(.requestTimedOut, "\(server) has sent no whole answer of 1 MiB at most"))
+                Failure(
+                    .requestTimedOut,
+                    "timed out waiting for a complete response of at most 1 MiB from \(server)"))
         }
         try await channel.eventLoop.submit {
             let pipeline = channel.pipeline.syncOperations
@@ -125,7 +125,7 @@ private final class Download: ChannelInboundHandler {
                 pipeline.write(NIOAny(HTTPClientRequestPart.head(head)), promise: nil)
                 pipeline.writeAndFlush(NIOAny(HTTPClientRequestPart.end(nil)), promise: nil)
             }
-            // The URL may hold a secret, so only a verified server gets it.
+            // The URL may contain a secret, so it is sent only to a verified server.
             try tls?.secure(channel, host: server.host) { handshake in
                 switch handshake {
                 case .success: send()
@@ -143,7 +143,8 @@ private final class Download: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let answer = unwrapInboundIn(data)
         guard answer.head.status == .ok else {
-            return body.fail(Failure(.networkException, "the answer is \(answer.head.status)"))
+            return body.fail(
+                Failure(.networkException, "unexpected HTTP status \(answer.head.status)"))
         }
         body.succeed(Array((answer.body ?? ByteBuffer()).readableBytesView))
     }

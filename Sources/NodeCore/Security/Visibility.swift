@@ -16,10 +16,9 @@ package struct Visibility: Sendable {
         authorizer.allows(.describe, resource, to: caller)
     }
 
-    /// Returns the items whose resource the caller may describe.
     package func filter<Item>(_ items: [Item], by resource: (Item) -> AccessResource) -> [Item] {
         guard authorizer.mode == .enforce else { return items }
-        // The partitions of a topic follow each other, and need one decision.
+        // A topic's partitions are adjacent, and share one decision.
         var last: (resource: AccessResource, isVisible: Bool)?
         return items.filter { item in
             let resource = resource(item)

@@ -361,7 +361,7 @@ package nonisolated struct WireDescribeDenialsResponse: Sendable {
 
     package var host: String = String()
 
-    /// "denied", "would be denied", "not signed in" or "stays anonymous".
+    /// "denied", "would be denied", "authentication failed", "principal mapping failed" or "TLS handshake failed".
     package var event: String = String()
 
     /// A sentence; for a denial it has the command that would end it.

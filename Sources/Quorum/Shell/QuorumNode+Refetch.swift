@@ -26,31 +26,31 @@ struct CorruptLog {
     }
 }
 
-/// Replacing a corrupt metadata log with the leader's (R27).
+/// Replaces a corrupt metadata log with the leader's (R27).
 ///
-/// The controller leaves the quorum and changes nothing on its disk until another controller responds as the leader
-/// of an epoch that is not older than its own. It then quarantines the log and starts again with an empty one.
+/// The controller leaves the quorum and changes nothing on disk until another controller responds as the leader of
+/// the same or a later epoch. It then quarantines the log and restarts with an empty one.
 ///
-/// Why this is safe. Raft relies on two things that a voter remembers:
+/// This is safe because it preserves both things that Raft requires a voter to remember:
 ///
 /// 1. *Its epoch and vote.* They are in `quorum-state`, which is kept. So the voter never votes twice in an epoch,
-///    and never follows a leader older than one that it has acknowledged records to.
-/// 2. *The records that it acknowledged*, because it must refuse a candidate that lacks them. A corrupt log does not
-///    tell where it ended, but no record in it is of a later epoch than the voter's own, E. Before the log is
-///    touched, the end (E, maximum offset) is therefore made durable as the acknowledged end. `RaftNode.mayElect`
-///    then grants a vote, its own included, only to a log that ends in an epoch after E. The intact log would have
-///    granted each of these votes too. A crash at any later point finds the same bound.
+///    and never follows a leader older than one to which it has acknowledged records.
+/// 2. *The records that it acknowledged*, because it must reject a candidate that lacks them. The end of a corrupt
+///    log is unknown, but none of its records has an epoch above the voter's own, E. So before the log is modified,
+///    (E, maximum offset) is made durable as the acknowledged end. `RaftNode.mayElect` then grants a vote, including
+///    the voter's own, only to a log that ends in an epoch after E. The intact log would also have granted each of
+///    these votes. The bound survives a crash at any later point.
 ///
 /// The bound is lifted when the new log durably holds everything below a high watermark that a leader sent in
-/// response to a fetch of the new log. That leader's epoch is at least E, and it exposes a high watermark only
-/// after a commit in its own epoch, so the offset covers all that earlier leaders committed. It also covers what
-/// this leader committed with the lost acknowledgements, because the fetch replaced them before the response was
-/// made. The bound is also lifted when the new log reaches a later epoch than E, or diverges from a later leader's.
-/// In both cases it has passed the end of what was committed up to E.
+/// response to a fetch of the new log. That leader's epoch is at least E, and it exposes a high watermark only after
+/// a commit in its own epoch, so the offset covers everything that earlier leaders committed. It also covers whatever
+/// this leader committed using the lost acknowledgements, because the fetch replaced them before the response was
+/// built. The bound is also lifted when the new log reaches an epoch after E, or diverges from a later leader's log.
+/// In both cases it contains everything that was committed up to E.
 ///
-/// The argument needs no majority of intact disks: if too many are corrupt, no leader is elected and nothing is
-/// quarantined. Like `VoterPast`, it assumes that a fetch of the old log does not reach the leader after a fetch
-/// of the new one, which is sent only after the probe's round trip and several syncs.
+/// The argument does not assume a majority of intact disks: if too many are corrupt, no leader is elected and nothing
+/// is quarantined. Like `VoterIntegrity`, it assumes that no fetch of the old log reaches the leader after a fetch of
+/// the new one, which is sent only after the probe's round trip and several syncs.
 extension QuorumNode {
     /// How long to wait for a leader before the log is opened again: the fault may have been in the read.
     private static let reopenInterval = Duration.seconds(10)

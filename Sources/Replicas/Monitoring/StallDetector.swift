@@ -1,23 +1,21 @@
 import Essentials
 
-/// Finds what waits without making progress, from periodic samples; a value without a clock.
+/// Detects offsets that have stopped advancing, from periodic samples.
 struct StallDetector {
-    /// Something that should advance.
     struct Subject: Hashable {
         enum Kind: Hashable {
             case coordinatorLoad
             case highWatermark
             case lastStableOffset
-            /// A replica outside the ISR, on a broker that is active.
+            /// An out-of-sync replica on an active broker.
             case follower(NodeID)
         }
 
-        /// The partition's name.
         var partition: String
         var kind: Kind
     }
 
-    /// Where a subject waits, and for how long that is normal.
+    /// The offset at which a subject is waiting, and how long it may stay there.
     struct Sample {
         var subject: Subject
         var offset: Offset
@@ -26,7 +24,7 @@ struct StallDetector {
 
     private var waiting: [Subject: (offset: Offset, since: MonotonicTime)] = [:]
 
-    /// Takes all that waits now, and returns a sorted finding for each that has been at its offset for too long.
+    /// Takes samples of all waiting subjects, and returns sorted findings for those that have exceeded their limit.
     mutating func update(_ samples: [Sample], now: MonotonicTime) -> [String] {
         let earlier = waiting
         waiting = [:]

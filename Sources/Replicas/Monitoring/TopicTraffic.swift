@@ -1,9 +1,9 @@
 package import NodeCore
 import Synchronization
 
-/// What clients have written and read of a topic on one event loop since the process was started.
+/// A topic's client traffic on one event loop since the process started.
 ///
-/// Only that loop counts, so that no atomic exchange is needed; any thread may read.
+/// Only that loop writes, so no atomic read-modify-write is needed; any thread may read.
 package final class TopicTraffic: Sendable {
     private let received = Atomic<Int>(0)
     private let sent = Atomic<Int>(0)
@@ -41,7 +41,7 @@ package final class TopicTraffic: Sendable {
 /// The traffic of all topics on one event loop.
 package final class TopicTraffics: Sendable {
     package let names: MeasuredNames
-    // A lock, because whoever reads the metrics is on another thread; taken when a replica begins to be used.
+    // A lock, because scrapes run on another thread; a replica takes it only on first use.
     private let topics = Mutex<[String: TopicTraffic]>([:])
 
     init(_ names: MeasuredNames) {
@@ -58,7 +58,7 @@ package final class TopicTraffics: Sendable {
         }
     }
 
-    /// By label.
+    /// The counts by topic label.
     package var counts: [String: TopicTraffic.Counts] { topics.withLock { $0.mapValues(\.counts) } }
 
     func forget(_ topic: String) { topics.withLock { _ = $0.removeValue(forKey: topic) } }

@@ -41,7 +41,7 @@ package struct SystemThread: Sendable {
         self.handle = handle
     }
 
-    /// Starts a detached thread that the process cannot do without, and traps if the system refuses.
+    /// Starts an essential detached thread, and traps if it cannot be created.
     package static func detach(name: String, _ body: @escaping @Sendable () -> Void) {
         guard let thread = SystemThread(name: name, body) else {
             fatalError(

@@ -146,8 +146,8 @@ def every_way_to_sign_in_works_until_it_is_taken_away(binary):
             "Bearer " + cluster.issuer.token("alice", exp=1), "Bearer " + cluster.issuer.token("alice", aud="other")]
         for proof in wrong:
             assert cluster.call("Broker/Produce", RECORD, proof)[0] == 401, proof
-        assert "TLS only" in cluster.call("Broker/Produce", RECORD, basic("alice"), "PLAINTEXT")[1]
-        assert "no user 'bob' with that password" in cluster.run("produce t", "bob", "x\n", code=1)
+        assert "only over TLS" in cluster.call("Broker/Produce", RECORD, basic("alice"), "PLAINTEXT")[1]
+        assert "invalid user name or password for 'bob'" in cluster.run("produce t", "bob", "x\n", code=1)
         certify("forged", "/CN=admin", None)
         try:
             status = cluster.call("/metrics", listener="SSL", certificate="forged")[0]
@@ -319,7 +319,7 @@ def limits_count_against_the_client_of_a_forwarded_request(binary):
         assert commit("mallory", "m0") == ""
         health = cluster.begin("cluster health").communicate()[0]
         assert "group.state.max.bytes" in health and "max.broker.partitions" in health, health
-        assert "a limit is reached" in cluster.log()
+        assert "rejected a request that would exceed a limit" in cluster.log()
         cluster.run("config alter --cluster --set group.state.max.bytes=1000000")
         eventually("the new limit holds", lambda: commit("mallory", "m39") == "")
 
@@ -350,7 +350,7 @@ def new_certificates_and_restarts_cost_no_record(binary):
             certify("next", "/CN=node", days=3 if turn == 1 else 365)
             os.replace("next.pem", "node.pem")
             if turn == 0:
-                eventually("the mismatched certificate and key are detected", lambda: "can't be renewed" in cluster.log(1))
+                eventually("the mismatched certificate and key are detected", lambda: "failed to reload" in cluster.log(1))
                 assert shown() == old
             os.replace("next.key", "node.key")
             new = {ssl.PEM_cert_to_DER_cert(Path("node.pem").read_text())}
@@ -418,7 +418,7 @@ def identities_are_exact_and_failures_are_audited(binary):
             pass
         for fields in (
                 dict(event="authorization", outcome="denied", principal="User:\u212aate", resource="cluster"),
-                dict(event="authentication", proof="tls"),
+                dict(event="authentication", method="tls"),
                 dict(operation="Access/AlterAccess", outcome="success", principal="User:admin", resource="user:bob"),
                 dict(operation="kafka/CreateTopics", outcome="success", principal="User:bob", resource="topic:t"),
                 dict(operation="kafka/CreateTopics", outcome="denied", principal="User:bob", resource="topic:u"),
