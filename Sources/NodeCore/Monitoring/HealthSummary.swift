@@ -109,7 +109,7 @@ package struct HealthSummary: Sendable, Equatable {
                     "\(Self.count(troubled)) catching up, and no action is needed: see `millrace topic"
                     + " list --under-replicated`\(note)", isGood: true)
         } else {
-            // H1: healthy only if nothing is down, unreachable or out of sync; the branches above cover each case.
+            // H1: "All is well" only if nothing is down, unreachable or out of sync, as checked above.
             let partitions =
                 switch facts.partitions {
                 case 0: "no topics yet"
