@@ -27,19 +27,21 @@ struct LagWatch {
     /// - Returns: a follower whose removal should have been proposed.
     mutating func look(
         at isr: [NodeID], leaderEnd: Offset, maxLag: Duration, tolerance: Duration,
-        now: MonotonicTime, follower: (NodeID) -> (durableEnd: Offset, isThere: Bool)
+        now: MonotonicTime,
+        follower: (NodeID) -> (durableEnd: Offset, toldEnd: Offset, isThere: Bool)
     ) -> NodeID? {
         members = members.filter { isr.contains($0.key) }
         ends.append((now, leaderEnd))
         var overdue: NodeID?
         for id in isr {
             var member = members[id] ?? Member(caughtUpAt: now)
-            let (end, isThere) = follower(id)
+            let (end, toldEnd, isThere) = follower(id)
             if isThere, let last = ends.last(where: { $0.end <= end }) {
                 member.caughtUpAt = max(member.caughtUpAt, last.time)
             }
-            // A caught-up follower need not fetch while the partition is idle.
-            member.behindSince = end < leaderEnd ? member.behindSince ?? now : nil
+            // Who has everything may be silent for as long as nothing is new. That holds too if it has lost
+            // its disk since it said so: no leader can know that, and it is the controller that takes it out.
+            member.behindSince = max(end, toldEnd) < leaderEnd ? member.behindSince ?? now : nil
             members[id] = member
             let limit = member.caughtUpAt + maxLag
             if let since = member.behindSince, now - since > tolerance, now > limit + tolerance,
@@ -67,7 +69,7 @@ extension PartitionSimulation {
             let isThere =
                 replicas[follower]?.isUp == true && cutOffUntil[follower, default: .zero] <= now
                 && cutOffUntil[id, default: .zero] <= now
-            return (replicas[follower]?.log.durableEnd ?? 0, isThere)
+            return (replicas[follower]?.log.durableEnd ?? 0, replica.told[follower] ?? 0, isThere)
         }
         lags[id] = watch
         if let overdue { report("\(overdue) lags, and \(id) keeps it in the ISR") }
