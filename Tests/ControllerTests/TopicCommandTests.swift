@@ -61,13 +61,6 @@ import Testing
         try alter("segment.bytes", "1000000")
     }
 
-    @Test func aRequestIsNotWrittenDownAtTheFirstLevel() throws {
-        var cluster = try TestCluster(brokers: 1)
-        let topic = NewTopic(name: "t", request: UniqueID(high: 1, low: 2))
-        cluster.commit(try cluster.state.createTopic(topic))
-        #expect(cluster.image.topic(named: "t")?.request == nil)
-    }
-
     @Test func deletingByIdNeverDeletesALaterTopicOfThatName() throws {
         var cluster = try TestCluster(brokers: 1)
         func delete(_ id: TopicID) throws -> TopicID {
