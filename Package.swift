@@ -89,7 +89,8 @@ let package = Package(
         module("Groups", ["Coordination", "Essentials", "StateProtos", protobuf, heap]),
         module("Transactions", ["Coordination", "Essentials", "StateProtos", protobuf]),
         module(
-            "Queues", ["Coordination", "Essentials", "Records", "StateProtos", nioCore, protobuf]),
+            "ShareGroups",
+            ["Coordination", "Essentials", "Records", "StateProtos", nioCore, protobuf]),
         module("Access", ["AccessProtos", "Essentials", hashTrees]),
         module(
             "Metadata",
@@ -97,13 +98,13 @@ let package = Package(
         module("Controller", ["Access", "Configuration", "Essentials", "Metadata", hashTrees]),
 
         // Transport and authentication.
-        module("Port", ["Essentials", nioCore, nioPosix, nioTLS, nioSSL, logging]),
+        module("Network", ["Essentials", nioCore, nioPosix, nioTLS, nioSSL, logging]),
         module("HTTP2", ["CNghttp2", "Essentials", nioCore]),
         module(
             "RPC",
             [
-                "Essentials", "HTTP2", "Port", "Telemetry", nioCore, nioPosix, nioHTTP1, protobuf,
-                logging,
+                "Essentials", "HTTP2", "Network", "Telemetry", nioCore, nioPosix, nioHTTP1,
+                protobuf, logging,
             ]),
         module("Identity", ["Access", "CCrypto", "Essentials", protobuf]),
 
@@ -115,9 +116,9 @@ let package = Package(
             "NodeCore",
             [
                 "Access", "AccessProtos", "AdminProtos", "Configuration", "Console", "Controller",
-                "Coordination", "Essentials", "Groups", "Identity", "Metadata", "PeerProtos",
-                "Port", "Quorum", "RPC", "Raft", "Records", "Replication", "Storage", "Telemetry",
-                nioCore, nioPosix, nioHTTP1, protobuf, hashTrees, logging, metrics,
+                "Coordination", "Essentials", "Groups", "Identity", "Metadata", "Network",
+                "PeerProtos", "Quorum", "RPC", "Raft", "Records", "Replication", "Storage",
+                "Telemetry", nioCore, nioPosix, nioHTTP1, protobuf, hashTrees, logging, metrics,
             ]),
         module(
             "ControllerServer",
@@ -129,24 +130,24 @@ let package = Package(
         module(
             "Replicas",
             [
-                "Configuration", "Controller", "Coordination", "Essentials", "Metadata", "NodeCore",
-                "Port", "RPC", "Records", "Replication", "Storage", "Telemetry", "Transactions",
+                "Configuration", "Controller", "Coordination", "Essentials", "Metadata", "Network",
+                "NodeCore", "RPC", "Records", "Replication", "Storage", "Telemetry", "Transactions",
                 nioCore, hashTrees, deque, logging,
             ]),
         module(
             "BrokerServices",
             [
                 "Access", "AdminProtos", "Configuration", "Controller", "Coordination",
-                "DataProtos", "Essentials", "Groups", "Metadata", "NodeCore", "Port", "Queues",
-                "RPC", "Records", "Replicas", "Replication", "StateProtos", "Storage", "Telemetry",
-                "Transactions", nioCore, protobuf, hashTrees, deque, logging,
+                "DataProtos", "Essentials", "Groups", "Metadata", "Network", "NodeCore", "RPC",
+                "Records", "Replicas", "Replication", "ShareGroups", "StateProtos", "Storage",
+                "Telemetry", "Transactions", nioCore, protobuf, hashTrees, deque, logging,
             ]),
         module(
             "RPCServer",
             [
                 "Access", "AccessProtos", "AdminProtos", "BrokerServices", "Configuration",
                 "Controller", "DataProtos", "Essentials", "Groups", "Identity", "Metadata",
-                "NodeCore", "Port", "RPC", "Records", "Replicas", "StateProtos", "Storage",
+                "Network", "NodeCore", "RPC", "Records", "Replicas", "StateProtos", "Storage",
                 "Transactions", nioCore, protobuf, hashTrees, deque, logging,
             ]),
         module(
@@ -154,7 +155,7 @@ let package = Package(
             [
                 "Access", "AccessProtos", "AdminProtos", "BrokerServices", "Configuration",
                 "Controller", "Coordination", "DataProtos", "Essentials", "Groups", "Identity",
-                "KafkaWire", "Metadata", "NodeCore", "Port", "RPC", "Records", "Replicas",
+                "KafkaWire", "Metadata", "Network", "NodeCore", "RPC", "Records", "Replicas",
                 "Storage", "Telemetry", "Transactions", nioCore, nioPosix, protobuf, hashTrees,
                 deque, logging,
             ]),
@@ -162,7 +163,7 @@ let package = Package(
             "Node",
             [
                 "AdminProtos", "BrokerServices", "Configuration", "Controller", "ControllerServer",
-                "Essentials", "Groups", "KafkaServer", "Metadata", "NodeCore", "Port", "Quorum",
+                "Essentials", "Groups", "KafkaServer", "Metadata", "Network", "NodeCore", "Quorum",
                 "RPC", "RPCServer", "Raft", "Replicas", "Replication", "Storage", "Telemetry",
                 nioCore, nioPosix, hashTrees, deque, logging, metrics,
             ]),
@@ -171,8 +172,8 @@ let package = Package(
         module(
             "Millrace",
             [
-                "AccessProtos", "AdminProtos", "Configuration", "DataProtos", "Essentials", "Port",
-                "RPC", "Records", nioCore, nioPosix, protobuf, deque, logging,
+                "AccessProtos", "AdminProtos", "Configuration", "DataProtos", "Essentials",
+                "Network", "RPC", "Records", nioCore, nioPosix, protobuf, deque, logging,
             ], path: "Sources/Client", exclude: ["README.md"]),
         module(
             "CommandSupport",
@@ -218,9 +219,10 @@ let package = Package(
             [
                 "Access", "AdminProtos", "BrokerServices", "Configuration", "Controller",
                 "Coordination", "DataProtos", "Essentials", "Groups", "KafkaServer", "KafkaWire",
-                "Metadata", "Node", "NodeCore", "PeerProtos", "Port", "Quorum", "RPC", "RPCServer",
-                "Raft", "Records", "Replicas", "Replication", "Storage", "Telemetry", "TestSupport",
-                "Transactions", nioCore, nioPosix, nioEmbedded, protobuf, hashTrees, logging,
+                "Metadata", "Network", "Node", "NodeCore", "PeerProtos", "Quorum", "RPC",
+                "RPCServer", "Raft", "Records", "Replicas", "Replication", "Storage", "Telemetry",
+                "TestSupport", "Transactions", nioCore, nioPosix, nioEmbedded, protobuf, hashTrees,
+                logging,
             ]),
         // These start the binary and do not link its code.
         tests("ClusterTests", ["Millrace", nioCore], exclude: ["Clients", "Security"]),
@@ -243,21 +245,18 @@ let package = Package(
             "MillraceTests",
             [
                 "AdminProtos", "Coordination", "DataProtos", "Essentials", "Groups", "Millrace",
-                "Port", "RPC", "Records", "SimulationSupport", "Storage", nioCore, nioPosix,
+                "Network", "RPC", "Records", "SimulationSupport", "Storage", nioCore, nioPosix,
                 protobuf, logging,
             ]),
+        tests("NetworkTests", ["Essentials", "Network", nioCore, nioPosix, nioEmbedded, logging]),
         tests(
             "NodeTests",
             [
                 "Access", "AdminProtos", "Configuration", "Controller", "ControllerServer",
-                "Essentials", "Metadata", "Node", "NodeCore", "PeerProtos", "Port", "Quorum", "RPC",
-                "Raft", "Replicas", "Replication", "Storage", nioCore, nioPosix, nioEmbedded,
+                "Essentials", "Metadata", "Network", "Node", "NodeCore", "PeerProtos", "Quorum",
+                "RPC", "Raft", "Replicas", "Replication", "Storage", nioCore, nioPosix, nioEmbedded,
                 protobuf, hashTrees, logging,
             ]),
-        tests("PortTests", ["Essentials", "Port", nioCore, nioPosix, nioEmbedded, logging]),
-        tests(
-            "QueuesTests",
-            ["Coordination", "Essentials", "Queues", "Records", "SimulationSupport", nioCore]),
         tests(
             "QuorumTests",
             [
@@ -267,7 +266,7 @@ let package = Package(
         tests(
             "RPCTests",
             [
-                "AdminProtos", "DataProtos", "Essentials", "HTTP2", "Port", "RPC", nioCore,
+                "AdminProtos", "DataProtos", "Essentials", "HTTP2", "Network", "RPC", nioCore,
                 nioPosix, nioEmbedded, protobuf, logging,
             ]),
         tests("RaftTests", ["Essentials", "Raft", "SimulationSupport"], exclude: ["Scenarios"]),
@@ -279,6 +278,9 @@ let package = Package(
                 "Configuration", "Controller", "Essentials", "Metadata", "Replication",
                 "SimulationSupport", hashTrees,
             ]),
+        tests(
+            "ShareGroupsTests",
+            ["Coordination", "Essentials", "Records", "ShareGroups", "SimulationSupport", nioCore]),
         tests(
             "StorageTests",
             ["Essentials", "Records", "SimulationSupport", "Storage", "TestSupport", nioCore]),

@@ -1,6 +1,6 @@
 import Essentials
 import FoundationEssentials
-import Port
+import Network
 import RPC
 
 /// A client's encryption and authentication settings.

@@ -5,7 +5,7 @@ import KafkaWire
 import Logging
 import NIOCore
 import NodeCore
-import Port
+import Network
 import RPC
 import Telemetry
 

@@ -2,7 +2,7 @@ import Essentials
 package import Logging
 import NIOCore
 package import NodeCore
-import Port
+import Network
 package import RPC
 package import Telemetry
 

@@ -3,7 +3,7 @@ import Essentials
 import KafkaWire
 import NIOCore
 import NodeCore
-import Port
+import Network
 import RPC
 import Synchronization
 import Telemetry

@@ -5,7 +5,7 @@ import KafkaWire
 import Metadata
 import NIOCore
 import NodeCore
-import Port
+import Network
 import Replicas
 
 /// Serves one `Fetch` request from this broker's replicas, waiting until enough data is available.

@@ -2,7 +2,7 @@ import BrokerServices
 import Essentials
 import KafkaWire
 import NIOCore
-import Port
+import Network
 import Replicas
 
 /// The partitions that one connection fetches, with full requests or an incremental fetch session (KIP-227).

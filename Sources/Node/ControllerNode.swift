@@ -5,7 +5,7 @@ import Metadata
 import NIOCore
 import NIOPosix
 package import NodeCore
-import Port
+import Network
 import Quorum
 import RPC
 import Storage

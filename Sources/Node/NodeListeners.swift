@@ -3,7 +3,7 @@ import Essentials
 import Logging
 import NIOCore
 import NodeCore
-import Port
+import Network
 import RPC
 
 /// A node's listeners, and the background tasks that reload its certificates and token signing keys.

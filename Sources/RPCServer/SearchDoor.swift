@@ -3,7 +3,7 @@ import DataProtos
 import Essentials
 import NIOCore
 import NodeCore
-import Port
+import Network
 import RPC
 import Records
 import Replicas

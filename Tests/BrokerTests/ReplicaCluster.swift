@@ -7,7 +7,7 @@ import Logging
 import Metadata
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import RPC
 import Records
 import Replication

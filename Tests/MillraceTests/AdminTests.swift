@@ -3,7 +3,7 @@ import Essentials
 import Logging
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import RPC
 import SwiftProtobuf
 import Synchronization

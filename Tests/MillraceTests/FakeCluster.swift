@@ -4,7 +4,7 @@ import FoundationEssentials
 import Logging
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import RPC
 import Records
 import Storage

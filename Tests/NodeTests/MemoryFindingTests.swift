@@ -1,6 +1,6 @@
 import Configuration
 import Essentials
-import Port
+import Network
 import Synchronization
 import Testing
 

@@ -8,7 +8,7 @@ import Metadata
 import NIOCore
 import NIOPosix
 import PeerProtos
-import Port
+import Network
 import Quorum
 import RPC
 import Raft

@@ -2,7 +2,7 @@ import Essentials
 import HTTP2
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import Testing
 
 @testable import RPC

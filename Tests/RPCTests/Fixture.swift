@@ -2,7 +2,7 @@ import Essentials
 import Logging
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import SwiftProtobuf
 import Synchronization
 

@@ -1,7 +1,7 @@
 import Essentials
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import Testing
 
 @testable import RPC

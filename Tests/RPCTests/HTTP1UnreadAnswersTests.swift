@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import Port
+@testable import Network
 @testable import RPC
 
 /// HTTP/1.1 clients that do not read their responses.

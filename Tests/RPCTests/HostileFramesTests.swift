@@ -1,5 +1,5 @@
 import NIOCore
-import Port
+import Network
 import Testing
 
 @testable import RPC

@@ -2,7 +2,7 @@ import DataProtos
 import Essentials
 import HTTP2
 import NIOCore
-import Port
+import Network
 import Synchronization
 import Testing
 

@@ -24,8 +24,8 @@ PYTHON = ROOT / ".build/python/bin/python"
 
 # Tests that only compute. Any other is assumed to wait on the wall clock, which is safe for a new module.
 COMPUTING = re.compile(
-    r"(Access|Configuration|Controller|Essentials|Groups|HTTP2|Identity|KafkaWire|Metadata|Queues|Raft|Records"
-    r"|Replication|Telemetry|Transactions)Tests\."
+    r"(Access|Configuration|Controller|Essentials|Groups|HTTP2|Identity|KafkaWire|Metadata|Raft|Records"
+    r"|Replication|ShareGroups|Telemetry|Transactions)Tests\."
     r"|StorageTests\.(?!.*(GroupCommitTests|FlushTests|FileHandlesTests/slowDisk))"
     r"|MillraceTests\.\w*SimulationTests")
 

@@ -1,7 +1,7 @@
 import Essentials
 import NIOCore
 import NodeCore
-import Port
+import Network
 import Records
 import Replicas
 import Replication

@@ -3,7 +3,7 @@ package import Essentials
 package import Metadata
 import NIOCore
 package import NodeCore
-package import Port
+package import Network
 package import Records
 package import Replicas
 

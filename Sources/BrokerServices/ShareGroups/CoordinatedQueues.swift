@@ -5,7 +5,7 @@ import Logging
 import Metadata
 import NIOCore
 import NodeCore
-import Queues
+import ShareGroups
 import Records
 import Replicas
 

@@ -3,7 +3,7 @@ import Coordination
 import Essentials
 import HashTreeCollections
 import Metadata
-import Queues
+import ShareGroups
 
 /// A share group's backlog and blocked partitions.
 struct QueueStatus: Sendable {

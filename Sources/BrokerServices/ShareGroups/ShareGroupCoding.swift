@@ -5,7 +5,7 @@ import Essentials
 import HashTreeCollections
 import Metadata
 import NodeCore
-import Queues
+import ShareGroups
 import SwiftProtobuf
 
 extension Verdict {

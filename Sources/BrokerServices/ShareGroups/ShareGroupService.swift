@@ -6,7 +6,7 @@ import HashTreeCollections
 package import Metadata
 import NIOCore
 package import NodeCore
-import Queues
+import ShareGroups
 import RPC
 package import SwiftProtobuf
 

@@ -1,5 +1,5 @@
 import Essentials
-import Port
+import Network
 import Synchronization
 
 /// Bounds the state that one request copies out of group coordinators, until its response is built (X1).

@@ -4,7 +4,7 @@ package import Logging
 import NIOCore
 import NIOPosix
 package import NodeCore
-import Port
+import Network
 import Quorum
 import Storage
 import Synchronization

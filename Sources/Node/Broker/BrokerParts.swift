@@ -8,7 +8,7 @@ import Logging
 import Metadata
 import NIOCore
 import NodeCore
-import Port
+import Network
 import Quorum
 import RPC
 import RPCServer

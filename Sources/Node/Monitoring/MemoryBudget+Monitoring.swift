@@ -1,7 +1,7 @@
 import Configuration
 import Essentials
 import NodeCore
-import Port
+import Network
 import Telemetry
 
 extension MemoryBudget {

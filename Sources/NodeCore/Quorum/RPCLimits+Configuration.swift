@@ -1,5 +1,5 @@
 package import Configuration
-package import Port
+package import Network
 package import RPC
 
 extension RPCLimits {

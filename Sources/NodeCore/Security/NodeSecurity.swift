@@ -1,7 +1,7 @@
 package import Configuration
 import Essentials
 package import Logging
-package import Port
+package import Network
 package import RPC
 
 /// A node's authentication, authorization, quotas and own credentials.

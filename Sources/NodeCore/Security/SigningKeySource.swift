@@ -5,7 +5,7 @@ import Identity
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-import Port
+import Network
 import Synchronization
 
 /// Loads the token issuer's signing keys (JWKS) from a file or URL, and keeps the last valid ones if a reload fails.

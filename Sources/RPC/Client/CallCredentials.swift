@@ -1,4 +1,4 @@
-package import Port
+package import Network
 
 /// A client's TLS configuration, and the credentials that it sends with each call.
 package struct CallCredentials: Sendable {

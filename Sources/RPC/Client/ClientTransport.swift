@@ -3,7 +3,7 @@ import HTTP2
 import Logging
 import NIOCore
 import NIOPosix
-import Port
+import Network
 
 #if canImport(Glibc)
     import Glibc

@@ -3,7 +3,7 @@ import Glibc
 import HTTP2
 import NIOCore
 import NIOHTTP1
-import Port
+import Network
 
 /// An HTTP/1.1 connection (RFC 9112), which serves its requests in order.
 ///

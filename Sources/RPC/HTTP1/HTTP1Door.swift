@@ -2,7 +2,7 @@ import Essentials
 import HTTP2
 package import NIOCore
 import NIOHTTP1
-package import Port
+package import Network
 
 /// Serves the methods and pages of an `RPCHandler` over HTTP/1.1, for browsers, Prometheus and `curl`.
 ///

@@ -1,7 +1,7 @@
 import HTTP2
 import NIOCore
 import NIOHTTP1
-import Port
+import Network
 
 /// One HTTP/1.1 request and its response.
 ///

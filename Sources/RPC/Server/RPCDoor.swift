@@ -2,7 +2,7 @@ import Essentials
 import HTTP2
 package import Logging
 package import NIOCore
-package import Port
+package import Network
 package import Telemetry
 
 /// Serves a router's methods and pages over HTTP/2: as gRPC, or as POST requests with JSON or protobuf.

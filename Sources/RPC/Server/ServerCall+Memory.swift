@@ -1,7 +1,7 @@
 import Essentials
 import HTTP2
 import NIOCore
-import Port
+import Network
 
 /// Memory accounting of a call (X1: a request is admitted before its memory is allocated).
 extension ServerCall {

@@ -1,7 +1,7 @@
 import Essentials
 import HTTP2
 import NIOCore
-import Port
+import Network
 
 /// Receives the request and passes it to its handler.
 extension ServerCall {

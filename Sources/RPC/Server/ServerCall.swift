@@ -1,7 +1,7 @@
 package import Essentials
 import HTTP2
 package import NIOCore
-package import Port
+package import Network
 package import SwiftProtobuf
 import Telemetry
 

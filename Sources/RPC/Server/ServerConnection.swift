@@ -2,7 +2,7 @@ import Essentials
 import HTTP2
 import Logging
 import NIOCore
-import Port
+import Network
 import Telemetry
 
 /// The server side of one connection, which starts calls and charges their memory to its account.

@@ -4,7 +4,7 @@ import DequeModule
 import Essentials
 import NIOCore
 import NodeCore
-import Port
+import Network
 import RPC
 import Records
 import Replicas

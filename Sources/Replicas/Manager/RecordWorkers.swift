@@ -1,7 +1,7 @@
 import DequeModule
 import Essentials
 package import NIOCore
-import Port
+import Network
 import Storage
 import Synchronization
 

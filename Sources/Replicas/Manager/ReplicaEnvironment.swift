@@ -1,6 +1,6 @@
 package import Essentials
 package import Logging
-package import Port
+package import Network
 import Storage
 
 /// The immutable dependencies that all replicas of a broker share.

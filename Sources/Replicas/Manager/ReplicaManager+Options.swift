@@ -1,7 +1,7 @@
 package import Configuration
 package import Essentials
 import NodeCore
-package import Port
+package import Network
 package import Storage
 
 extension ReplicaManager {

@@ -1,6 +1,6 @@
 package import Essentials
 import NIOCore
-import Port
+import Network
 import Replication
 package import Storage
 

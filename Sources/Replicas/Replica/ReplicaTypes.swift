@@ -1,7 +1,7 @@
 package import Essentials
 import Metadata
 package import NIOCore
-package import Port
+package import Network
 import Records
 package import Storage
 

@@ -4,7 +4,7 @@ import KafkaWire
 import Logging
 import NIOCore
 import NIOEmbedded
-import Port
+import Network
 import RPC
 import Testing
 

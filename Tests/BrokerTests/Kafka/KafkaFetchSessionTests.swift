@@ -2,7 +2,7 @@ import Essentials
 import KafkaWire
 import NIOCore
 import NIOEmbedded
-import Port
+import Network
 import Records
 import Testing
 

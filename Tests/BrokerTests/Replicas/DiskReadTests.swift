@@ -2,7 +2,7 @@ import Configuration
 import Essentials
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import RPC
 import Records
 import Replication

@@ -1,6 +1,6 @@
 import NIOCore
 import NIOPosix
-import Port
+import Network
 import Synchronization
 import Testing
 

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Port
+@testable import Network
 
 @Suite struct CertificateNamesTests {
     private func value(_ tag: UInt8, _ parts: [UInt8]...) -> [UInt8] {

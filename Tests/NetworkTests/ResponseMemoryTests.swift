@@ -2,7 +2,7 @@ import Essentials
 import Synchronization
 import Testing
 
-@testable import Port
+@testable import Network
 
 /// Reservations of response memory.
 @Suite struct ResponseMemoryTests {

@@ -1,7 +1,7 @@
 import Coordination
 import Essentials
 import NIOCore
-import Queues
+import ShareGroups
 import Records
 
 /// A coordinator of the share group "q", with one partition whose reads complete immediately.

@@ -4,7 +4,7 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
-@testable import Port
+@testable import Network
 
 /// Admission, queueing and eviction (X1, X2).
 @Suite struct MemoryBudgetTests {

@@ -1,6 +1,6 @@
 import Coordination
 import Essentials
-import Queues
+import ShareGroups
 import Testing
 
 /// X5.

@@ -4,7 +4,7 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import Port
+@testable import Network
 
 /// Connection limits and shutdown, which a listener implements for every protocol.
 @Suite struct ListenerTests {

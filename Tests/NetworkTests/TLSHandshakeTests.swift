@@ -7,7 +7,7 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import Port
+@testable import Network
 
 @Suite final class TLSHandshakeTests {
     /// Self-signed for a hundred years, with their keys: `CN=localhost` with only `IP:127.0.0.1`, or `DNS:localhost`.

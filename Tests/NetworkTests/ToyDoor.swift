@@ -1,7 +1,7 @@
 import Essentials
 import NIOCore
 
-@testable import Port
+@testable import Network
 
 /// A test protocol with a short preface, which echoes all input.
 struct ToyDoor: Door {

@@ -1,7 +1,7 @@
 import Coordination
 import Essentials
 import NIOCore
-import Queues
+import ShareGroups
 import Records
 import SimulationSupport
 import Testing

@@ -3,7 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import Port
+@testable import Network
 
 /// Idle timeouts and graceful shutdown, independent of the protocol.
 @Suite struct PortConnectionTests {

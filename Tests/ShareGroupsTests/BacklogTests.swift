@@ -1,6 +1,6 @@
 import Coordination
 import Essentials
-import Queues
+import ShareGroups
 import Records
 import SimulationSupport
 import Testing

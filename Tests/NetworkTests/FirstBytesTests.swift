@@ -4,7 +4,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import Port
+@testable import Network
 
 /// Protocol detection from a connection's first bytes.
 @Suite struct FirstBytesTests {
